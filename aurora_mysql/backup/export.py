@@ -6,12 +6,9 @@ directory without one is an incomplete export.
 
 from __future__ import annotations
 
-import dataclasses
-import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from aurora_mysql.backup.history import RestorePoint
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
@@ -19,7 +16,7 @@ from aurora_mysql.storage.chunks.keyrings import Keyrings
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkStore
 
-_MANIFEST = "manifest.json"
+MANIFEST_FILE = "manifest.json"
 
 
 def export_snapshot(
@@ -38,35 +35,6 @@ def export_snapshot(
     finish_export(snapshot, keyrings, directory)
 
 
-def export_restore_point(
-    store: CheckpointStore,
-    point: RestorePoint,
-    name: str,
-    keyrings: Keyrings,
-    directory: Path,
-    progress: Callable[[int], None],
-) -> None:
-    """Export `point` as a snapshot `name` that is not stored in the cluster. Raises like :func:`export_snapshot`."""
-    copy_chunks(store.chunks, point.base.chunks, directory, progress)
-    target = ChunkStore([LocalBlobStore(directory)], store.chunks.codec)
-    redo, redo_bytes = [], 0
-    for chunk in point.redo_chunks():
-        redo.append(target.put(chunk))
-        redo_bytes += len(chunk)
-        progress(1)
-    snapshot = dataclasses.replace(
-        point.base,
-        lsn=point.lsn,
-        created_us=time.time_ns() // 1000,
-        time_us=point.time_us,
-        redo=tuple(redo),
-        redo_bytes=redo_bytes,
-        name=name,
-        root=target.codec.root_id,
-    )
-    finish_export(snapshot, keyrings, directory)
-
-
 def copy_chunks(source: ChunkStore, names: Iterable[str], directory: Path, progress: Callable[[int], None]) -> None:
     """Verify the chunks and copy them into an export. Raises StorageError."""
     target = ChunkStore([LocalBlobStore(directory)])
@@ -80,9 +48,13 @@ def finish_export(snapshot: Checkpoint, keyrings: Keyrings, directory: Path) -> 
     if snapshot.root:
         Keyrings([directory]).write(keyrings.newest(snapshot.root))
     try:
-        LocalBlobStore(directory).write(_MANIFEST, encode_manifest(snapshot))
+        LocalBlobStore(directory).write(MANIFEST_FILE, encode_manifest(snapshot))
     except OSError as error:
         raise StorageError(f"{directory}: {error.strerror}") from error
+
+
+def is_export(directory: Path) -> bool:
+    return (directory / MANIFEST_FILE).is_file()
 
 
 def open_export(directory: Path) -> tuple[Checkpoint, ChunkStore]:
@@ -92,10 +64,10 @@ def open_export(directory: Path) -> tuple[Checkpoint, ChunkStore]:
         StorageError: if the directory has no readable snapshot.
     """
     try:
-        data = (directory / _MANIFEST).read_bytes()
+        data = (directory / MANIFEST_FILE).read_bytes()
     except OSError:
-        raise StorageError(f"{directory} holds no exported snapshot (no {_MANIFEST})") from None
-    return decode_manifest(data, str(directory / _MANIFEST)), ChunkStore([LocalBlobStore(directory)])
+        raise StorageError(f"{directory} holds no exported snapshot (no {MANIFEST_FILE})") from None
+    return decode_manifest(data, str(directory / MANIFEST_FILE)), ChunkStore([LocalBlobStore(directory)])
 
 
 def import_snapshot(

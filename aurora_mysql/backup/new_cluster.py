@@ -15,6 +15,7 @@ from pathlib import Path
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
+from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore, reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -106,7 +107,7 @@ def create_from_checkpoint(
     state = dataclasses.replace(base, lsn=lsn, time_us=time_us, created_us=time.time_ns() // 1000, name="")
     store.adopt(state)
     create_volume(target, default_layout(target), cluster_id, first_lsn=lsn + 1)
-    snapshot_name = f"origin-of-{cluster_id}"
+    snapshot_name = f"{SNAPSHOT_PREFIX}{cluster_id}"
     if bucket is None:
         snapshot_name = ""
     elif not _try_use_bucket(store, bucket, source_state, snapshot_name):

@@ -29,6 +29,7 @@ _MODULES = (
     "backups.snapshots",
     "backups.snapshot_replicas",
     "backups.stored_snapshots",
+    "backups.automated",
     "backups.buckets",
     "backups.restores",
     "backups.backtracks",

@@ -28,7 +28,8 @@ from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.manager.core.clusters import CLUSTERS, list_clusters
 from aurora_mysql.manager.core.replica_state import ReplicaState
 from aurora_mysql.manager.core.store import FORMAT_VERSION, Document, Store
-from aurora_mysql.manager.services.backups.files import SourceSnapshot, copy_snapshot
+from aurora_mysql.manager.services.backups.buckets import RETIRED_BUCKETS
+from aurora_mysql.manager.services.backups.files import ExportedSnapshot, copy_snapshot
 from aurora_mysql.manager.services.backups.records import SNAPSHOTS
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.keyrings import Keyrings
@@ -48,7 +49,9 @@ def export_state(home: DataDir, export: Path, cluster_key: str) -> list[str]:
         for cluster in list_clusters(manager, document).values()
     ]
     for name, record in list(document[SNAPSHOTS].items()):
-        if record["attributes"]["Status"] == "available":
+        if record.get("is_only_stored"):  # it is part of its cluster's data
+            del document[SNAPSHOTS][name]
+        elif record["attributes"]["Status"] == "available":
             _copy_snapshot(name, record["id"], manager.root, export)
         else:
             del document[SNAPSHOTS][name]
@@ -102,7 +105,12 @@ def restore_state(content: dict[str, Any], home: DataDir) -> list[str]:
     if content["format_version"] > FORMAT_VERSION:
         raise VolumeFormatError("the manager's state in the bucket was written by a newer version")
     manager, document = ManagerDir(home), {CLUSTERS: {}, SNAPSHOTS: {}, **content["tables"]}
-    notes = [f"the API's snapshot {name}, which was not in the bucket" for name in document[SNAPSHOTS]]
+    notes = [
+        f"the API's snapshot {name}, which "
+        + ("its cluster's bucket may have" if "stored_name" in record else "was not in the bucket")
+        for name, record in document[SNAPSHOTS].items()
+        if not record.get("is_only_stored")
+    ]
     document[SNAPSHOTS] = {}
     with manager.lock():
         notes += _fail_absent_clusters(manager, document)
@@ -185,18 +193,21 @@ def _read_export(export: Path, key: str) -> dict[str, Any]:
 
 def _copy_snapshot(name: str, snapshot_id: str, source: Path, target: Path) -> None:
     relative = Path(_SNAPSHOTS_DIR, snapshot_id)
-    copy_snapshot(SourceSnapshot(source / relative, ""), "", name, target / relative, lambda _: None)
+    copy_snapshot(ExportedSnapshot(source / relative, ""), "", name, target / relative, lambda _: None)
 
 
 def _fail_absent_clusters(manager: ManagerDir, document: Document) -> list[str]:
     """Give the API's clusters that have no data here the status "failed", in which they can only be deleted."""
     notes = []
+    document.pop(RETIRED_BUCKETS, None)  # their snapshots may have no other copy now
     for name, cluster in list_clusters(manager, document).items():
         if not cluster.is_home and not cluster.directory.exists():
             record = document[CLUSTERS][name]
             record["attributes"]["Status"], record["operations"] = "failed", []
             record.pop("machines", None)
-            notes.append(f"the cluster {name} has no data here: delete it, and restore it from a snapshot")
+            bucket = record.pop("bucket", None)  # deleting the record must not delete what may be the only backup
+            source = "a snapshot" if bucket is None else f"a snapshot or from {bucket['url']}"
+            notes.append(f"the cluster {name} has no data here: delete it, and restore it from {source}")
     return notes
 
 

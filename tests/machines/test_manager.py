@@ -95,8 +95,6 @@ def test_every_machine_serves_the_same_state(api):
     api.retry(2, "iam", "create_user", UserName="app")
     assert api.retry(3, "iam", "get_user", UserName="app")["User"]["UserName"] == "app"
     assert api.read_variables(3) == api.variables
-    with pytest.raises(ClientError, match="needs a manager on a single machine"):
-        api.call(3, "rds", "create_db_cluster_snapshot", DBClusterIdentifier="aurora", DBClusterSnapshotIdentifier="s")
 
 
 def test_losing_the_leading_managers_machine_loses_no_change_and_no_row(api):

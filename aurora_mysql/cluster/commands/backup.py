@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.backup.export import export_snapshot, import_snapshot, open_export
+from aurora_mysql.backup.export import export_snapshot, import_snapshot, is_export, open_export
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
 from aurora_mysql.backup.progress import Progress
@@ -24,6 +24,7 @@ from aurora_mysql.cluster.commands.bucket import add_bucket_options, has_bucket_
 from aurora_mysql.cluster.commands.status import format_size
 from aurora_mysql.cluster.commands.subcommands import add_action
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.state.api_snapshots import ApiSnapshot, read_api_snapshots
 from aurora_mysql.cluster.state.cluster_key import (
     NewClusterKey,
     key_for_new_cluster,
@@ -136,8 +137,16 @@ class BackupCommands:
         return 0
 
     def list(self, options: argparse.Namespace) -> int:
-        _, history = self._open_history(options, offline=True)
-        documents = [_snapshot_to_json(snapshot) for snapshot in history.store.snapshots()]
+        directory, history = self._open_history(options, offline=True)
+        snapshots = {snapshot.name: snapshot for snapshot in history.store.snapshots()}
+        for identifier, known in self._read_api_snapshots(options, directory).items():
+            if identifier in snapshots:
+                continue  # the name resolves to the cluster's own snapshot, so the other shows its stored name
+            if known.stored_name in snapshots:
+                snapshots[identifier] = snapshots.pop(known.stored_name)
+            elif known.path is not None and is_export(known.path):
+                snapshots[identifier] = open_export(known.path)[0]
+        documents = [_snapshot_to_json(name, snapshots[name]) for name in sorted(snapshots)]
         if options.json:
             print(json.dumps(documents, indent=2))
             return 0
@@ -151,6 +160,11 @@ class BackupCommands:
     def delete(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
         store, keyrings = history.store, open_keyrings(directory)
+        known = self._read_api_snapshots(options, directory)
+        if options.name in [one.stored_name for one in known.values()] or self._find_api_snapshot(
+            options, directory, store
+        ):
+            raise ConfigError(f"the API has taken the snapshot {options.name}, so only the API deletes it")
         root_id = store.snapshot(options.name).root
         freed_chunks = store.delete_snapshot(options.name)
         save_guards(get_imported_path(directory, options.name), None)
@@ -165,6 +179,10 @@ class BackupCommands:
         target = _resolve_target(options)
         if (options.name is None) == (options.source is None):
             raise ConfigError("specify either a snapshot name or --from DIR")
+        if options.source is None:
+            directory, history = self._open_history(options, offline=True)
+            if (known := self._find_api_snapshot(options, directory, history.store)) is not None:
+                options.name, options.source = known.stored_name, None if known.stored_name else known.path
         if options.source is not None:
             snapshot, chunks = open_export(options.source)
             key, codec = _resolve_keys(options, Keyrings([options.source]), snapshot, target)
@@ -173,7 +191,6 @@ class BackupCommands:
             return self._create_cluster(
                 "", "aurora", chunks.with_codec(codec), snapshot, target, key, guards, share=not options.copy
             )
-        directory, history = self._open_history(options, offline=True)
         snapshot = history.store.snapshot(options.name)
         key, codec = _resolve_keys(options, open_keyrings(directory), snapshot, target)
         with history.store.pin(lambda _: snapshot):
@@ -201,7 +218,7 @@ class BackupCommands:
     def copy(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
         store, keyrings = history.store, open_keyrings(directory)
-        snapshot = store.snapshot(options.name)
+        snapshot = self._find_stored(options, directory, store)
         store.check_new_name(options.new_name)
         if options.source_key and not (snapshot.root and options.key):
             raise ConfigError("--source-key requires --key and an encrypted snapshot to re-encrypt")
@@ -227,7 +244,7 @@ class BackupCommands:
 
     def export(self, options: argparse.Namespace) -> int:
         directory, history = self._open_history(options, offline=True)
-        snapshot = history.store.snapshot(options.name)
+        snapshot = self._find_stored(options, directory, history.store)
         guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
         save_guards(get_exported_path(options.directory), guards)
@@ -380,6 +397,29 @@ class BackupCommands:
 
     # -- helpers ------------------------------------------------------------------------------------------------
 
+    def _read_api_snapshots(self, options: argparse.Namespace, directory: DataDir) -> dict[str, ApiSnapshot]:
+        try:
+            return read_api_snapshots(directory, self._load_config(options).encryption_key)
+        except KeyUnavailableError as error:
+            print(f"aurora-mysql: warning: the API's snapshots show their stored names: {error}", file=sys.stderr)
+            return {}
+
+    def _find_api_snapshot(
+        self, options: argparse.Namespace, directory: DataDir, store: CheckpointStore
+    ) -> ApiSnapshot | None:
+        """Return the API's snapshot that the command names, unless one of the cluster's own has that name."""
+        known = self._read_api_snapshots(options, directory).get(options.name)
+        return None if known is None or store.manifests.has_snapshot(options.name) else known
+
+    def _find_stored(self, options: argparse.Namespace, directory: DataDir, store: CheckpointStore) -> Checkpoint:
+        if (known := self._find_api_snapshot(options, directory, store)) is None:
+            return store.snapshot(options.name)
+        if not known.stored_name:
+            raise ConfigError(
+                f"the snapshot {options.name} exists only as the export {known.path}: copy or import that"
+            )
+        return store.snapshot(known.stored_name)
+
     def _find_snapshot_guards(self, options: argparse.Namespace, directory: DataDir) -> Guards:
         """Return the guards that an imported snapshot came with, or else the cluster's current ones."""
         if (imported := load_guards(get_imported_path(directory, options.name))) is not None:
@@ -485,9 +525,9 @@ def _with_progress(blocks: Any, progress: Progress) -> Any:
         progress.add()
 
 
-def _snapshot_to_json(snapshot: Checkpoint) -> dict[str, Any]:
+def _snapshot_to_json(name: str, snapshot: Checkpoint) -> dict[str, Any]:
     return {
-        "name": snapshot.name,
+        "name": name,
         "lsn": snapshot.lsn,
         "time": format_instant(snapshot.time_us),
         "created": format_instant(snapshot.created_us),

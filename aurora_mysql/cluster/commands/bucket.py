@@ -15,6 +15,7 @@ from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.manager_state import TRANSFER_MODULE
 from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.state.api_snapshots import resolve_stored_name
 from aurora_mysql.cluster.state.cluster_key import key_for_new_cluster, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_checks import check_backup_bucket
@@ -28,7 +29,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.relocation import Relocation
-from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.util.durable_files import write_durably
 
 _OPTIONS = ("endpoint", "region", "allow_http", "credentials_file")
@@ -105,7 +106,7 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     file = _read_recovery_file(backend)
     recovered = file.open(source_key)
     store = CheckpointStore(target / "volume", file.cluster_id, backend=backend)
-    snapshot = None if options.snapshot is None else store.snapshot(options.snapshot)
+    snapshot = None if options.snapshot is None else _find_snapshot(store, options.snapshot)
     root_id = snapshot.root if snapshot else file.root_key_id or next((one.root for one in store.all()), "")
     keyring = file.find_keyring(root_id) if root_id else None
     root = None if keyring is None else unlock([keyring], also=source_key)
@@ -145,6 +146,13 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     if point is not None and point.is_latest:
         print(f"the bucket has no commit after {format_instant(created.time_us)}")
     return created
+
+
+def _find_snapshot(store: CheckpointStore, text: str) -> Checkpoint:
+    snapshots = {snapshot.name: snapshot for snapshot in store.snapshots()}
+    if (name := resolve_stored_name(text, snapshots)) not in snapshots:
+        raise StorageError(f"there is no snapshot {text!r}; the bucket has {', '.join(snapshots) or 'none'}")
+    return snapshots[name]
 
 
 def _read_recovery_file(backend: ChunkBackend) -> RecoveryFile:

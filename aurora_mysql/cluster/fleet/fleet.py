@@ -11,6 +11,7 @@ import contextlib
 import dataclasses
 import logging
 import time
+from functools import partial
 from typing import Any
 
 from aurora_mysql.cluster.fleet import election
@@ -20,21 +21,21 @@ from aurora_mysql.cluster.fleet.handlers import FleetRequests
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.reconciler import Reconciler
 from aurora_mysql.cluster.fleet.roster_controller import RosterController
-from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE
+from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE, build_command
 from aurora_mysql.cluster.fleet.state import FleetState
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, NoResponseError
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, INSTANCE_ADDRESSES, list_forwarded
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
 from aurora_mysql.errors import StorageError
 from aurora_mysql.session.routing import routes as routing
 from aurora_mysql.storage.io.ballast import has_free_space
-from aurora_mysql.util import subprocesses
 
 log = logging.getLogger(__name__)
 
 _TICK_S, _DISK_CHECK_INTERVAL_S, _HEALTH_INTERVAL_S = 0.1, 1.0, 1.0
 #: Replica lag is corrected for clock offset, but the commit times used by restore and backtrack are not.
 _MAX_CLOCK_OFFSET_S = 0.5
-_SIDECAR_MODULE = "aurora_mysql.cluster.fleet.helper_main"
 
 
 class Fleet(FleetState):
@@ -44,7 +45,7 @@ class Fleet(FleetState):
         redo_port: the local port at which readers receive a remote writer's redo.
     """
 
-    def __init__(self, supervisor: InstanceGroup) -> None:
+    def __init__(self, supervisor: InstanceGroup, managed: ManagedSettings) -> None:
         super().__init__(supervisor)
         self.redo_port = 0
         #: The gateway's local port for links to other machines; 0 if the gateway is of an earlier release.
@@ -54,6 +55,9 @@ class Fleet(FleetState):
         self._routed: Routes | None = None
         self._health: dict[str, Any] | None = None
         self._health_due_s = 0.0
+        self._endpoints: dict[str, Settings] = {}
+        for name in (ENDPOINTS, INSTANCE_ADDRESSES):
+            managed.watch(name, partial(self._endpoints.__setitem__, name))
         self.roster_controller = RosterController(supervisor, self)
         self.reconciler = Reconciler(supervisor, self, self.roster_controller)
         self.requests = FleetRequests(supervisor, self, self.roster_controller, self.reconciler)
@@ -98,9 +102,7 @@ class Fleet(FleetState):
 
     async def _ensure_sidecars(self) -> None:
         for name in (STORAGE, GATEWAY):
-            await self._sidecars[name].ensure_running(
-                subprocesses.module_command(_SIDECAR_MODULE, name, f"--data-dir={self._directory.root}")
-            )
+            await self._sidecars[name].ensure_running(build_command(name, self._directory))
         await self.etcd.ensure_member()
 
     def _sync_peers(self) -> None:
@@ -138,6 +140,10 @@ class Fleet(FleetState):
             [list(reader) for reader in readers if reader[0] != view.own],
             [name for name in self.peers if view.is_lost(name)],
             [name for name in self.peers if name not in view.reports and writer is not None and name != writer.machine],
+            list_forwarded(
+                [endpoint for settings in self._endpoints.values() for endpoint in (settings or {}).values()],
+                {name: report.instances for name, report in view.reports.items() if name != view.own},
+            ),
         )
 
     async def route(self, routes: Routes) -> bool:

@@ -7,6 +7,7 @@ the routes that the supervisor last sent. Instances connect over loopback, so TL
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import hmac
 import json
 import logging
@@ -37,7 +38,7 @@ log = logging.getLogger(__name__)
 #: The name under which the gateway publishes its control port.
 GATEWAY_CONTROL = f"{GATEWAY}.control"
 _HEADER_TIMEOUT_S, _JOIN_TIMEOUT_S, _HEALTH_TIMEOUT_S = 5.0, 20.0, 1.0
-_MAX_CONNECTIONS = 20_000
+_MAX_CONNECTIONS, _LISTEN_RETRY_S = 20_000, 5.0
 _MAX_UNAUTHENTICATED = 16
 
 
@@ -52,6 +53,7 @@ class Routes:
         lost: machines that are completely unreachable.
         deposed: machines whose supervisor does not answer while the writer is on another machine. A stale writer may
             still run there, so the gateway closes its client connections to that writer.
+        forwarded: the custom endpoints and instance addresses with remote members (state/custom_endpoints.py).
     """
 
     ports: dict[str, list[int]] = field(default_factory=dict)
@@ -59,6 +61,7 @@ class Routes:
     readers: list[list[str]] = field(default_factory=list)
     lost: list[str] = field(default_factory=list)
     deposed: list[str] = field(default_factory=list)
+    forwarded: list[dict[str, Any]] = field(default_factory=list)
 
 
 class Gateway:
@@ -77,6 +80,8 @@ class Gateway:
             role: ConnectionServer(f"{role} endpoint", proxy, max_connections=_MAX_CONNECTIONS)
             for role, proxy in proxies.items()
         }
+        self._forwarders: dict[tuple[str, int], ConnectionServer] = {}
+        self._forwarders_lock = asyncio.Lock()
         #: The remote machine and the kind of each open tunnel. The kind is the tunnel's target, such as "writer", with
         #: the prefix "here: " if the tunnel is inbound.
         self._tunnels: dict[asyncio.Task[Any], tuple[str, str]] = {}
@@ -106,9 +111,12 @@ class Gateway:
         self._link_port = await links.start(backlog=1024)
         await health.start(self._config.host, own.health_port)
         self._directory.register_process(GATEWAY_CONTROL, await control.start())
-        await self._retiring.wait()
+        while not self._retiring.is_set():
+            await self._update_forwarders()  # an address may have been in use at the last attempt
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._retiring.wait(), _LISTEN_RETRY_S)
         (self._directory.run / f"{GATEWAY_CONTROL}.json").unlink()
-        for server in (listener, links, *self._endpoints.values()):
+        for server in (listener, links, *self._endpoints.values(), *self._forwarders.values()):
             server.stop_listening()
         await asyncio.gather(redo.stop(), health.stop())
         await control.stop()
@@ -152,6 +160,7 @@ class Gateway:
             listens &= await self._listen(
                 "PostgreSQL reader", bool(routes.readers), config.reader_host, state.postgresql_reader_port
             )
+        await self._update_forwarders()
         return {"redo_port": self._redo_port, "link_port": self._link_port, "listens": listens}
 
     async def _listen(self, role: str, enabled: bool, host: str, port: int) -> bool:
@@ -166,6 +175,36 @@ class Gateway:
                 log.debug("cannot listen on %s:%d yet: %s", host, port, error)
                 return False
         return True
+
+    async def _update_forwarders(self) -> None:
+        """Listen on the forwarded addresses. Members on this machine listen there too, and the kernel shares them."""
+        async with self._forwarders_lock:
+            wanted = {(endpoint["host"], endpoint["port"]) for endpoint in self._routes.forwarded}
+            for address in self._forwarders.keys() - wanted:
+                self._forwarders.pop(address).stop_listening()
+            for address in wanted - self._forwarders.keys():
+                server = ConnectionServer(
+                    "forwarded address", partial(self._proxy_to_member, address), max_connections=_MAX_CONNECTIONS
+                )
+                try:
+                    await server.start(*address, reuse_port=True, backlog=1024)
+                    self._forwarders[address] = server
+                except OSError as error:
+                    log.warning("cannot listen on %s:%d, and trying again: %s", *address, error.strerror)
+
+    async def _proxy_to_member(
+        self, address: tuple[str, int], reader: asyncio.StreamReader, client: asyncio.StreamWriter
+    ) -> None:
+        endpoint = next((one for one in self._routes.forwarded if (one["host"], one["port"]) == address), None)
+        if endpoint is None:
+            return
+        header, targets = {**_describe_client(client), "listener": address}, endpoint["targets"]
+        if endpoint["protocol"]:  # a cancel request must reach the machine of its session
+            header["protocol"] = endpoint["protocol"]
+            chosen = max((target[0] for target in targets), key=lambda name: hash((name, header["client"])))
+            targets = [target for target in targets if target[0] == chosen]
+        machine, instance, role = random.choice(targets)
+        await self._proxy((reader, client), machine, to=role, instance=instance, **header)
 
     # -- outbound -------------------------------------------------------------------------------------------------
 

@@ -17,6 +17,7 @@ from collections.abc import Sequence
 from aurora_mysql.cluster.members.child_process import InstanceProcess
 from aurora_mysql.cluster.members.failover import RestartBackoff
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.util.subprocesses import module_command
 
 log = logging.getLogger(__name__)
 
@@ -27,6 +28,11 @@ _MAX_STOPPED_CHECKS = 20
 #: A check reads the state of every thread, so a running process is checked only this often.
 _CHECK_INTERVAL_S = 0.5
 _KILL_TIMEOUT_S = 2.0
+
+
+def build_command(name: str, directory: DataDir) -> list[str]:
+    """Return the command of the storage service or the gateway."""
+    return module_command("aurora_mysql.cluster.fleet.helper_main", name, f"--data-dir={directory.root}")
 
 
 class Sidecar:

@@ -4,26 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping
 from typing import Any
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, is_member
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.util.addresses import format_endpoint
 
 log = logging.getLogger(__name__)
-
-#: The name of the managed settings: by endpoint, its `host`, `port`, `type`, and `static` and `excluded` members.
-#: With `protocol`, it serves PostgreSQL's clients. An instance's own address for them is such an endpoint too.
-SETTINGS = "endpoints"
-
-
-def is_member(endpoint: Mapping[str, Any], instance_id: str, *, is_writer: bool) -> bool:
-    """Return whether the instance serves the endpoint in its current role."""
-    if is_writer and endpoint["type"] == "READER":
-        return False
-    return instance_id in endpoint["static"] if endpoint["static"] else instance_id not in endpoint["excluded"]
 
 
 class CustomListeners:
@@ -35,7 +24,7 @@ class CustomListeners:
 
     def follow_settings(self) -> None:
         """Read the endpoints. Call this once the process is registered, so that it misses no later change."""
-        self._instance.managed.watch(SETTINGS, self._set_endpoints)
+        self._instance.managed.watch(ENDPOINTS, self._set_endpoints)
 
     def _set_endpoints(self, settings: Settings) -> None:
         self._endpoints = list((settings or {}).values())

@@ -39,6 +39,7 @@ from aurora_mysql.cluster.process.server_options import build_server_options
 from aurora_mysql.cluster.process.stall_detector import TICK_S
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS, apply_s3_access
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.options import EngineOptions
@@ -272,7 +273,8 @@ class Instance(InstanceContext):
         variables = SystemVariables(view, engine, config.to_json(), build_log_variables(self))
         services = InstanceServices(engine, view, self._processes, variables, SYSTEM_TABLES)
         await asyncio.to_thread(self.checkpoints.location.refresh)
-        services.buckets = config.build_bucket_access(self.checkpoints.location.backend)
+        buckets = config.build_bucket_access(self.checkpoints.location.backend)
+        self.managed.watch(S3_ACCESS, lambda settings: setattr(services, "buckets", apply_s3_access(buckets, settings)))
         services.read_offloader = ReadOffloadClient(self.directory.token(), self._read_ports)
         self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
         executor = self._executor = Executor(services)

@@ -64,7 +64,8 @@ class _HeaderProtocol(asyncio.Protocol):
                 raise ValueError("wrong cluster token")
             if header["to"] == "writer" and not self._server.services.engine.is_writer:
                 raise ValueError("this instance is not the writer")
-            listener = self._endpoints[header["to"]]
+            host, port = header.get("listener") or self._endpoints[header["to"]]
+            listener = str(host), int(port)
             client = ProxiedClient(str(header["client"]), bool(header["own"]), listener, _find_port(header, listener))
             if header.get("protocol") == "postgresql":
                 if self._postgresql is None:

@@ -1,4 +1,4 @@
-"""Apply the managed settings `resources` and `backup`, which override parts of the configuration file."""
+"""Apply the managed settings `resources`, `backup` and `s3`, which override parts of the configuration file."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ from dataclasses import dataclass
 
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.storage.buckets.access import BucketAccess
 
-RESOURCES, BACKUP = "resources", "backup"
+RESOURCES, BACKUP, S3_ACCESS = "resources", "backup", "s3"
 _MIN_DUCKDB_BYTES, _MIN_ROW_STORE_BYTES = 64 << 20, 1 << 20
 
 
@@ -35,6 +36,11 @@ def apply_resources(config: ClusterConfig, settings: Settings, instance_id: str)
         duckdb_threads=max(resources.threads, 1),
     )
     return sized, resources
+
+
+def apply_s3_access(access: BucketAccess, settings: Settings) -> BucketAccess:
+    """Return the S3 settings for SQL statements. A cluster of the API has none until it gets a role."""
+    return access if settings is None or settings["is_allowed"] else BucketAccess()
 
 
 def apply_backup_windows(config: ClusterConfig, settings: Settings) -> ClusterConfig:

@@ -23,8 +23,13 @@ _POLL_S = 0.02
 
 def has_processes(directory: DataDir) -> bool:
     """Return True if the cluster, its manager or a cluster that the manager created has a running process."""
+    return bool(list_processes(directory)) or any(map(has_processes, ManagerDir(directory).list_cluster_dirs()))
+
+
+def list_processes(directory: DataDir) -> list[str]:
+    """Return the names of the directory's own running processes."""
     names = ["supervisor", MANAGER, *_list_instances(directory), *SIDECARS, *list_routers(directory)]
-    return bool(_filter_running(directory, names)) or any(map(has_processes, ManagerDir(directory).list_cluster_dirs()))
+    return _filter_running(directory, names)
 
 
 async def stop_cluster(directory: DataDir, timeout_s: float) -> None:

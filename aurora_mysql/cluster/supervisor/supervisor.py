@@ -156,7 +156,7 @@ class Supervisor(InstanceGroup):
 
     def join_fleet(self) -> None:
         """Switch to multi-machine mode."""
-        self.fleet = Fleet(self)
+        self.fleet = Fleet(self, self.managed)
 
     def _list_scalable_readers(self) -> list[str] | None:
         """Return the ids of all machines' readers, or None if this supervisor must not change them now."""

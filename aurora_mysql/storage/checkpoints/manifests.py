@@ -25,8 +25,8 @@ class Manifests:
         #: The checkpoints that this process has read or written, by name, without their chunks.
         self._summaries: dict[str, Checkpoint] = {}
 
-    def list_all(self, kind: str) -> set[str]:
-        """Return the names of the manifests in any store. Raises StorageError if no store answers."""
+    def list_all(self, kind: str, *, require_quorum: bool = False) -> set[str]:
+        """Return the names of the manifests in any store. Raises StorageError if too few answer, as `read_all` does."""
         names, answered = set[str](), 0
         for store in self._stores:
             try:
@@ -34,8 +34,8 @@ class Manifests:
                 answered += 1
             except OSError as error:
                 log.log(log_level_for(error), "%s not listed in %s: %s", kind, store, error)
-        if not answered:
-            raise StorageError(f"{kind}: only 0 of {len(self._stores)} blob stores can be read")
+        if answered < (write_quorum(self._stores) if require_quorum else 1):
+            raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read")
         return names
 
     def read(self, kind: str, name: str) -> Checkpoint | None:

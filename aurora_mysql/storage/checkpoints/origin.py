@@ -18,6 +18,8 @@ from aurora_mysql.storage.chunks.blob_store import BlobStore, LocalBlobStore
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
 
+#: The name of the snapshot in the source's bucket is this and the new cluster's id.
+SNAPSHOT_PREFIX = "origin-of-"
 _FILE_NAME, _LINKS_DIR = "origin.json", "origin"
 
 

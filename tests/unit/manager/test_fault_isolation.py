@@ -11,8 +11,8 @@ from aurora_mysql.errors import KeyUnavailableError
 from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
-from aurora_mysql.manager.services.backups import snapshot_writer
 from aurora_mysql.manager.services.backups.records import DELETED_SNAPSHOTS, get_snapshots_dir
+from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotReplicas
 from aurora_mysql.manager.services.rds.keys import resolve_key
 from tests.support.local_manager import create_manager
 
@@ -24,7 +24,7 @@ def test_only_deleted_snapshots_lose_their_files(tmp_path):
             (get_snapshots_dir(manager) / name).mkdir(parents=True)
         async with manager.store.change() as document:
             document[DELETED_SNAPSHOTS]["snapshot-deleted"] = True
-        await snapshot_writer._remove_orphans(manager)
+        await SnapshotReplicas(manager).remove_deleted()
         return [path.name for path in get_snapshots_dir(manager).iterdir()]
 
     assert asyncio.run(run()) == ["snapshot-unknown"]

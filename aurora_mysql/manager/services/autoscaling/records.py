@@ -78,6 +78,19 @@ def _forget_cluster(_: Manager, document: Document, cluster: hooks.Record) -> No
     document[ACTIVITIES].pop(cluster["attributes"]["DBClusterIdentifier"], None)
 
 
+def _follow_rename(_: Manager, document: Document, cluster: hooks.Record, old_name: str) -> None:
+    name = cluster["attributes"]["DBClusterIdentifier"]
+    if (target := document[TARGETS].pop(old_name, None)) is not None:
+        document[TARGETS][name] = target
+        for members in (target["attributes"], *target["policies"].values()):
+            members.update(identify_resource(name))
+    if (activities := document[ACTIVITIES].pop(old_name, None)) is not None:
+        document[ACTIVITIES][name] = activities
+        for activity in activities:
+            activity["attributes"].update(identify_resource(name))
+
+
+hooks.CLUSTER_RENAMES.append(_follow_rename)
 hooks.INSTANCE_CHECKS.append(_mark_own_reader)
 hooks.DELETE_CHECKS.append(_delete_own_readers)
 hooks.CLUSTER_CLEANUPS.append(_forget_cluster)

@@ -1,5 +1,174 @@
-"""Register this module's service."""
+"""Move the backups of the API's clusters to `[manager] cluster_backups`, and remove those of deleted clusters.
 
-from aurora_mysql.manager.core.context import Service
+A cluster starts with its backups in the zones, like a restored one, and moves them while it runs. Its record has the
+`bucket` from then on. The path of a deleted cluster keeps its manual snapshots until they are deleted too.
+"""
 
-SERVICE = Service("rds")
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import logging
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from aurora_mysql.errors import AuroraError
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
+from aurora_mysql.manager.core.context import Manager, Service
+from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.backups import records
+from aurora_mysql.manager.services.backups.files import Progress, SourceCluster
+from aurora_mysql.manager.services.backups.sources import CopyThreads
+from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.observer import Observer
+from aurora_mysql.manager.services.rds.records import find_by_resource_id
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
+from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
+from aurora_mysql.storage.checkpoints.relocation import Relocation
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
+from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
+
+log = logging.getLogger(__name__)
+
+#: By the resource id of a deleted cluster, its `bucket`.
+RETIRED_BUCKETS = "rds.retired_buckets"
+_INTERVAL_S, _RETRY_S, _TRIM_INTERVAL_S = 1.0, 10.0, 60.0
+#: A bucket that hangs must not take the threads that write the state.
+_TRIM_THREAD = ThreadPoolExecutor(1, "retired-buckets")
+
+
+class BucketMoves:
+    """Runs one move per cluster."""
+
+    def __init__(self, manager: Manager) -> None:
+        self._manager = manager
+        #: By resource id.
+        self._moves: dict[str, asyncio.Task[None]] = {}
+
+    async def run(self) -> None:
+        manager = self._manager
+        try:
+            while manager.config.cluster_backups:
+                self._moves = {resource_id: task for resource_id, task in self._moves.items() if not task.done()}
+                for cluster in manager.clusters.values():
+                    if cluster.resource_id not in self._moves and self._is_due(cluster):
+                        self._moves[cluster.resource_id] = asyncio.create_task(self._keep_trying(cluster.resource_id))
+                await asyncio.sleep(_INTERVAL_S)
+        finally:
+            for task in self._moves.values():
+                task.cancel()
+
+    async def cancel(self, resource_id: str) -> None:
+        if (task := self._moves.get(resource_id)) is not None:
+            task.cancel()
+            await asyncio.wait([task])
+
+    def _is_due(self, cluster: ClusterRef) -> bool:
+        record = self._manager.document[CLUSTERS][cluster.identifier]
+        if cluster.is_home or cluster.attributes["Status"] != "available" or not records.has_volume(record):
+            return False
+        volume = (self._manager.get_component(Observer).get_last(cluster.resource_id) or {}).get("volume") or {}
+        if record.get("is_in_bucket") or "archive" not in volume:  # an earlier release can't follow a move
+            return False
+        return "bucket" in record or not volume["archive"]["url"]
+
+    async def _keep_trying(self, resource_id: str) -> None:
+        is_reported = False
+        while (cluster := find_by_resource_id(self._manager, resource_id)) is not None and self._is_due(cluster):
+            try:
+                url = await self._move(cluster)
+                await self._update(resource_id, {"is_in_bucket": True}, ["backup"], f"The backups are now in {url}")
+            except (AuroraError, OSError) as error:
+                if not is_reported:
+                    message = f"The backups can't move to the bucket, and the manager keeps trying: {error}"
+                    log.warning("cluster %s: %s", cluster.identifier, message)
+                    await self._update(resource_id, {}, ["backup", "failure"], message)
+                is_reported = True
+                await asyncio.sleep(_RETRY_S)
+
+    async def _move(self, cluster: ClusterRef) -> str:
+        config = self._manager.config
+        backend = dataclasses.replace(config.medium, url=f"{config.cluster_backups.rstrip('/')}/{cluster.resource_id}")
+        await self._update(cluster.resource_id, {"bucket": backend.to_dict()})
+        await cluster.call("supervisor", "claim_bucket", timeout_s=120.0, backend=backend.to_json())
+        source = SourceCluster(cluster.directory, None, "")
+        await self._manager.get_component(CopyThreads).run(partial(_relocate, source, backend))
+        return backend.url
+
+    async def _update(
+        self, resource_id: str, fields: hooks.Record, categories: Collection[str] = (), message: str = ""
+    ) -> None:
+        async with self._manager.store.change() as document:
+            if (cluster := find_by_resource_id(self._manager, resource_id)) is not None:
+                document[CLUSTERS][cluster.identifier].update(fields)
+                if message:
+                    record_event(document, "db-cluster", cluster.identifier, list(categories), message)
+
+
+def _relocate(source: SourceCluster, backend: ChunkBackend, progress: Progress) -> None:
+    Relocation(source.open_store(), backend, progress).run()
+
+
+def trim_bucket(backend: ChunkBackend, kept: Collection[str], lock_dir: Path) -> bool:
+    """Delete all that the `kept` snapshots and unfinished restores don't need. Return True if nothing is left."""
+    store, bucket = CheckpointStore(lock_dir / "volume", "", backend=backend), backend.open_bucket()
+    names = store.manifests.list_all(SNAPSHOTS)
+    needed = {f"{SNAPSHOTS}/{name}.json" for name in names if name in kept or name.startswith(SNAPSHOT_PREFIX)}
+    listed = [key for prefix in (CHECKPOINTS, ARCHIVE_PREFIX, SNAPSHOTS) for key in bucket.list_names(prefix)]
+    for key in sorted(set(listed) - needed):
+        bucket.remove(key)
+    store.collect()
+    for key in () if needed else list(bucket.list_names("")):
+        bucket.remove(key)
+    return not needed
+
+
+async def _trim_retired(manager: Manager) -> None:
+    """Trim a path when the snapshots that it must keep change, and now and then for the restores that have ended."""
+    trimmed: dict[str, tuple[set[str], float]] = {}
+    loop, lock_dir = asyncio.get_running_loop(), manager.directory.home.run / "retired-buckets"
+    while True:
+        revision = manager.store.revision
+        for resource_id, entry in list(manager.document[RETIRED_BUCKETS].items()):
+            snapshots = records.list_of_cluster(manager.document, resource_id)
+            kept = {snapshot["stored_name"] for snapshot in snapshots if "stored_name" in snapshot}
+            last_kept, last_s = trimmed.get(resource_id, (None, 0.0))
+            if kept == last_kept and loop.time() < last_s:
+                continue
+            trimmed[resource_id] = kept, loop.time() + _TRIM_INTERVAL_S
+            try:
+                is_empty = await loop.run_in_executor(
+                    _TRIM_THREAD, trim_bucket, ChunkBackend(**entry["bucket"]), kept, lock_dir
+                )
+            except (AuroraError, OSError) as error:
+                log.warning("the backups in %s are not removed yet: %s", entry["bucket"]["url"], error)
+                continue
+            if kept:
+                trimmed[resource_id] = kept, float("inf")
+            if is_empty:
+                del trimmed[resource_id]
+                async with manager.store.change() as document:
+                    del document[RETIRED_BUCKETS][resource_id]
+        await manager.store.wait_for_change(revision, _TRIM_INTERVAL_S)
+
+
+def _retire(_: Manager, document: Document, cluster: hooks.Record) -> None:
+    if "bucket" in cluster:
+        document[RETIRED_BUCKETS][cluster["attributes"]["DbClusterResourceId"]] = {"bucket": cluster["bucket"]}
+
+
+async def _move_clusters(manager: Manager) -> None:
+    await manager.get_component(BucketMoves).run()
+
+
+async def _cancel_move(manager: Manager, cluster: ClusterRef, _: hooks.Record) -> None:
+    await manager.get_component(BucketMoves).cancel(cluster.resource_id)
+
+
+hooks.BEFORE_DELETE.append(_cancel_move)
+hooks.CLUSTER_CLEANUPS.append(_retire)
+SERVICE = Service("rds", tasks=[_move_clusters, _trim_retired])

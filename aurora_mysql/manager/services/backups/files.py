@@ -1,6 +1,6 @@
 """Write snapshots and the directories of restored clusters. The functions block, and raise AuroraError or OSError.
 
-A snapshot is a directory in the format of `aurora-mysql snapshot export`, so it doesn't depend on its cluster.
+An export is a directory in the format of `aurora-mysql snapshot export`, so it doesn't depend on its cluster.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from aurora_mysql.backup.export import copy_chunks, export_restore_point, finish_export, open_export
+from aurora_mysql.backup.export import MANIFEST_FILE, copy_chunks, finish_export, open_export
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
 from aurora_mysql.cluster.state.cluster_key import (
@@ -23,10 +23,11 @@ from aurora_mysql.cluster.state.cluster_key import (
     unlock_root,
 )
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.guards import get_exported_path, load_guards, read_guards, save_guards
+from aurora_mysql.cluster.state.guards import Guards, get_exported_path, load_guards, read_guards, save_guards
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.storage.checkpoints.store import reencode
+from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore, reencode
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.codec import codec_for
 from aurora_mysql.storage.chunks.keyrings import Keyrings
@@ -50,63 +51,117 @@ class SourceCluster:
         root = unlock_cluster(self.directory, state, key=self.moved_key)
         return BackupHistory(self.directory.root, state.cluster_id, self.vdl, state.medium, root)
 
+    def open_store(self) -> CheckpointStore:
+        """Return the chunk store without its key, which is enough to list, copy and delete snapshots."""
+        state = self.directory.load()
+        store = CheckpointStore(self.directory.root / "volume", state.cluster_id, backend=state.medium)
+        store.location.refresh()
+        return store
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class SourceSnapshot:
-    """A snapshot to read from. `moved_key` is tried besides its own key."""
+class OpenSnapshot:
+    """A snapshot whose chunks stay readable. `store` has them, unless they are an export's."""
+
+    state: Checkpoint
+    chunks: ChunkStore
+    keyrings: Keyrings
+    moved_key: str
+    store: CheckpointStore | None = None
+
+    def unlock(self) -> RootKey | None:
+        return unlock_root(self.keyrings, self.state.root, key=self.moved_key) if self.state.root else None
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class ExportedSnapshot:
+    """An export to read from. `moved_key` is tried besides its own key."""
 
     path: Path
     moved_key: str
 
-    def unlock(self, root_id: str) -> RootKey | None:
-        return unlock_root(Keyrings([self.path]), root_id, key=self.moved_key) if root_id else None
+    @contextmanager
+    def open(self) -> Iterator[OpenSnapshot]:
+        yield OpenSnapshot(*open_export(self.path), Keyrings([self.path]), self.moved_key)
+
+    def read_guards(self) -> Guards | None:
+        return load_guards(get_exported_path(self.path))
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class StoredSnapshot:
+    """A snapshot in a cluster's chunk store to read from."""
+
+    cluster: SourceCluster
+    name: str
+
+    @contextmanager
+    def open(self) -> Iterator[OpenSnapshot]:
+        store, keyrings = self.cluster.open_store(), open_keyrings(self.cluster.directory)
+        with store.pin(lambda _: store.snapshot(self.name)) as state:
+            yield OpenSnapshot(state, store.chunks, keyrings, self.cluster.moved_key, store)
+
+    def read_guards(self) -> Guards | None:
+        return read_guards(self.cluster.directory, self.cluster.open_history().key)
+
+
+SourceSnapshot = ExportedSnapshot | StoredSnapshot
 
 
 def remove_snapshot(path: Path) -> None:
-    if path.exists():
-        shutil.rmtree(path)
+    """Remove an export. Its manifest goes first, so that leftovers never look like a snapshot."""
+    (path / MANIFEST_FILE).unlink(missing_ok=True)
+    shutil.rmtree(path, ignore_errors=not path.exists())
 
 
-def write_snapshot(source: SourceCluster, until_us: int, name: str, path: Path, progress: Progress) -> None:
-    """Save the cluster's state at `until_us`, or its earliest state if that is later."""
+def store_snapshot(source: SourceCluster, until_us: int, name: str, progress: Progress) -> None:
+    """Save the cluster's state at `until_us`, or its earliest if that is later, unless an earlier attempt has."""
     history = source.open_history()
-    with _replace_directory(path), history.at(max(until_us, history.earliest()[0])) as point:
-        save_guards(get_exported_path(path), read_guards(source.directory, history.key))
-        export_restore_point(history.store, point, name, open_keyrings(source.directory), path, progress)
+    if name in history.store.manifests.list_all(SNAPSHOTS):
+        return
+    with history.at(max(until_us, history.earliest()[0])) as point:
+
+        def read_redo() -> Iterator[bytes]:
+            for chunk in point.redo_chunks():
+                progress(1)
+                yield chunk
+
+        history.store.add_snapshot(name, point.base, read_redo(), lambda: (point.lsn, point.time_us))
 
 
 def copy_snapshot(source: SourceSnapshot, new_key: str, name: str, path: Path, progress: Progress) -> None:
-    """Copy a snapshot. With `new_key`, the copy is encrypted with a new root key."""
-    snapshot, chunks = open_export(source.path)
-    with _replace_directory(path):
-        save_guards(get_exported_path(path), load_guards(get_exported_path(source.path)))
+    """Write a snapshot as an export. With `new_key`, the export is encrypted with a new root key."""
+    with source.open() as opened, _replace_directory(path):
+        snapshot, keyrings = opened.state, opened.keyrings
+        save_guards(get_exported_path(path), source.read_guards())
         if new_key:
-            root, keyring = make_key(path, new_key)
-            readable = chunks.with_codec(codec_for(source.unlock(snapshot.root)))
+            (root, keyring), keyrings = make_key(path, new_key), Keyrings([path])
+            readable = opened.chunks.with_codec(codec_for(opened.unlock()))
             snapshot = reencode(snapshot, readable, ChunkStore([LocalBlobStore(path)], codec_for(root)), progress)
-            Keyrings([path]).write(keyring)
+            keyrings.write(keyring)
         else:
-            copy_chunks(chunks, snapshot.all_chunks, path, progress)
-        finish_export(dataclasses.replace(snapshot, name=name), Keyrings([path if new_key else source.path]), path)
+            copy_chunks(opened.chunks, snapshot.all_chunks, path, progress)
+        finish_export(dataclasses.replace(snapshot, name=name), keyrings, path)
 
 
 def restore_snapshot(source: SourceSnapshot, new_key: str, name: str, target: DataDir, progress: Progress) -> None:
     """Create the cluster `name` from a snapshot. With `new_key`, it gets a root key of its own."""
-    snapshot, chunks = open_export(source.path)
-    root = source.unlock(snapshot.root)
-    key = _choose_key(Keyrings([source.path]), root, target, new_key)
-    prepare_directory(target.root)
-    created = create_from_checkpoint(
-        target.root,
-        chunks.with_codec(codec_for(root)),
-        snapshot,
-        None,
-        lambda: (snapshot.lsn, snapshot.time_us),
-        share=True,
-        progress=progress,
-        root=key.root,
-        reencrypt=key.reencrypt,
-    )
+    with source.open() as opened:
+        snapshot, root = opened.state, opened.unlock()
+        key = _choose_key(opened.keyrings, root, target, new_key)
+        prepare_directory(target.root)
+        created = create_from_checkpoint(
+            target.root,
+            opened.chunks.with_codec(codec_for(root)),
+            snapshot,
+            None,
+            lambda: (snapshot.lsn, snapshot.time_us),
+            share=True,
+            progress=progress,
+            root=key.root,
+            reencrypt=key.reencrypt,
+            origin=opened.store,
+        )
     _finish(target, created, name, "", key)
 
 

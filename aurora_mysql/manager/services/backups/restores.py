@@ -5,32 +5,37 @@ from __future__ import annotations
 import uuid
 from functools import partial
 
-from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import files
 from aurora_mysql.manager.services.backups.inherited_guards import choose_guards, collect_guards, find_snapshot_guards
-from aurora_mysql.manager.services.backups.records import ARN_KIND, find_available_snapshot, open_snapshot
+from aurora_mysql.manager.services.backups.records import (
+    ARN_KIND,
+    collect_inherited,
+    describe_source,
+    find_available_snapshot,
+    require_volume,
+)
 from aurora_mysql.manager.services.backups.sources import (
-    READABLE_STATUSES,
     CopyThreads,
     choose_new_key,
-    collect_inherited,
     open_cluster,
+    open_snapshot,
     to_microseconds,
 )
+from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
 from aurora_mysql.manager.services.backups.windows import fetch_windows, format_window
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.addresses import choose_endpoint
+from aurora_mysql.manager.services.rds.addresses import choose_port
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.descriptions import describe_clusters
 from aurora_mysql.manager.services.rds.engines import MYSQL
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
-from aurora_mysql.manager.services.rds.records import find_cluster, require_status
+from aurora_mysql.manager.services.rds.records import find_cluster
 
 SERVICE = Service("rds")
 
@@ -45,31 +50,30 @@ _SNAPSHOT_RESOURCE = find_resources(ARN_KIND, "SnapshotIdentifier")
 )
 async def restore_from_snapshot(call: Call) -> Params:
     manager, params = call.manager, call.params
+    await manager.get_component(StoredSnapshots).find(params["SnapshotIdentifier"])
     snapshot = find_available_snapshot(manager, manager.document, params["SnapshotIdentifier"])
     inherited = snapshot["inherits"]
     if params.get("DatabaseName") not in (None, "", inherited["parameters"].get("DatabaseName")):
         raise InvalidParameter("DatabaseName must be that of the snapshot's cluster, or be omitted.")
-    source = {
-        "kind": "snapshot",
-        "snapshot": snapshot["id"],
-        "new_key": await choose_new_key(manager, params, inherited),
-    }
+    new_key = await choose_new_key(manager, params, inherited)
     async with manager.store.change() as document:
-        find_available_snapshot(manager, document, params["SnapshotIdentifier"])
+        current = find_available_snapshot(manager, document, params["SnapshotIdentifier"])
+        if current["id"] != snapshot["id"]:
+            raise ApiError("InvalidDBClusterSnapshotStateFault", "The snapshot has just been replaced.")
+        source = {"kind": "snapshot", **describe_source(current), "new_key": new_key}
         if "Port" not in params:
-            inherited = inherited | {"parameters": inherited["parameters"] | _inherit_port(document, snapshot)}
+            inherited = inherited | {"parameters": inherited["parameters"] | _inherit_port(snapshot)}
         guards = find_snapshot_guards(manager, document, snapshot)
         record = _add_restored_cluster(call, document, inherited, guards, source)
     return {"DBCluster": (await describe_clusters(manager, document, [record]))[0]}
 
 
-def _inherit_port(document: Document, snapshot: hooks.Record) -> Params:
+def _inherit_port(snapshot: hooks.Record) -> Params:
     """Return the snapshot's `Port`, or nothing if it is unusable: the home cluster may have it on all addresses."""
     params = {"Port": snapshot["attributes"]["Port"]}
     try:
         check_values(params)
-        taken = {record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}
-        choose_endpoint(taken, params["Port"], params["Port"])
+        choose_port(params["Port"], params["Port"])
     except InvalidParameter:
         return {}
     return params
@@ -100,6 +104,8 @@ async def restore_to_point_in_time(call: Call) -> Params:
     }
     async with manager.store.change() as document:
         current = _find_source(call, document)
+        if current["attributes"]["DbClusterResourceId"] != original["attributes"]["DbClusterResourceId"]:
+            raise ApiError("InvalidDBClusterStateFault", f"Another cluster has just taken the name {name}.")
         described, guards = current["attributes"], collect_guards(manager, current)
         # The operations that were pending before `until_us` are those that the restored data may lack.
         record = _add_restored_cluster(call, document, collect_inherited(original), guards, source)
@@ -122,7 +128,7 @@ def _find_source(call: Call, document: Document) -> hooks.Record:
     if not call.params.get("SourceDBClusterIdentifier"):
         raise InvalidParameter("Specify SourceDBClusterIdentifier.")
     record = find_cluster(call.manager, document, call.params["SourceDBClusterIdentifier"])
-    require_status(record, *READABLE_STATUSES)
+    require_volume(record)
     return record
 
 
@@ -144,17 +150,16 @@ def _add_restored_cluster(
 
 
 async def _create_from_snapshot(manager: Manager, cluster: ClusterRef, source: Params) -> None:
-    snapshot = open_snapshot(manager, source["snapshot"])
+    snapshot = await open_snapshot(manager, source["snapshot"])
     work = partial(files.restore_snapshot, snapshot, source["new_key"], cluster.identifier, cluster.directory)
     await manager.get_component(CopyThreads).run(work)
 
 
 async def _create_from_cluster(manager: Manager, cluster: ClusterRef, source: Params) -> None:
-    if (original := manager.clusters.get(source["cluster"])) is None:
-        raise ControlError(f"cluster {source['cluster']} no longer exists")
+    source = manager.document[CLUSTERS][cluster.identifier]["source"]  # its cluster may just have been renamed
     work = partial(
         files.restore_point_in_time,
-        await open_cluster(manager, original),
+        await open_cluster(manager, source["cluster"]),
         source["until_us"],
         source["new_key"],
         cluster.identifier,

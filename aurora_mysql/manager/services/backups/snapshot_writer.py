@@ -7,32 +7,38 @@ import logging
 import time
 from functools import partial
 
-from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
+from aurora_mysql.cluster.process.rpc import NoResponseError
+from aurora_mysql.cluster.state.api_snapshots import format_stored_name
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.backups import files
 from aurora_mysql.manager.services.backups.records import (
-    DELETED_SNAPSHOTS,
     EVENT_SOURCE,
+    NAME,
     SNAPSHOTS,
+    drop_stored,
+    find_by_id,
     get_snapshots_dir,
     is_being_read,
-    open_snapshot,
+    list_of_cluster,
 )
-from aurora_mysql.manager.services.backups.sources import CopyThreads, open_cluster
+from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotReplicas, compute_digest
+from aurora_mysql.manager.services.backups.sources import CopyThreads, open_cluster, open_snapshot, open_stored
+from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
 from aurora_mysql.manager.services.rds.events import commit_event, record_event
 from aurora_mysql.manager.services.rds.hooks import Record
 
 log = logging.getLogger(__name__)
 
-_IDLE_INTERVAL_S, _NO_WRITER_RETRY_S, _FINAL_RETRY_S = 5.0, 0.5, 10.0
+_IDLE_INTERVAL_S, _NO_WRITER_RETRY_S, _FINAL_RETRY_S, _LAST_REFRESH_S = 5.0, 0.5, 10.0, 30.0
 
 
 async def write_snapshots(manager: Manager) -> None:
     """Keep a task running for each unfinished snapshot, until cancelled."""
     tasks: dict[str, asyncio.Task[None]] = {}
-    await _remove_orphans(manager)
     try:
         while True:
             revision = manager.store.revision
@@ -52,24 +58,14 @@ async def write_snapshots(manager: Manager) -> None:
             task.cancel()
 
 
-async def _remove_orphans(manager: Manager) -> None:
-    """Finish deletions that a crash interrupted. Other files without a record stay, in case the state was lost."""
-    deleted = list(manager.document[DELETED_SNAPSHOTS])
-    for snapshot_id in deleted:
-        await asyncio.to_thread(files.remove_snapshot, get_snapshots_dir(manager) / snapshot_id)
-    async with manager.store.change() as document:
-        for snapshot_id in deleted:
-            document[DELETED_SNAPSHOTS].pop(snapshot_id, None)
-
-
-async def _complete(manager: Manager, record: Record) -> None:
-    """Write a snapshot and store the outcome. A final snapshot is tried until it succeeds or is deleted."""
-    name, path = record["attributes"]["DBClusterSnapshotIdentifier"], get_snapshots_dir(manager) / record["id"]
+async def _complete(manager: Manager, first: Record) -> None:
+    """Write a snapshot and store the outcome. One whose cluster is being deleted is tried until it succeeds."""
     failure = ""
-    while manager.document[SNAPSHOTS].get(name, {}).get("id") == record["id"]:
+    while (record := find_by_id(manager.document, first["id"])) is not None:
+        name = record["attributes"][NAME]
         try:
             await _write(manager, name, record)
-        except NoResponseError as error:
+        except (NoResponseError, ApiError) as error:
             log.debug("snapshot %s waits: %s", name, error)
             await asyncio.sleep(_NO_WRITER_RETRY_S)
             continue
@@ -84,34 +80,58 @@ async def _complete(manager: Manager, record: Record) -> None:
         else:
             failure = ""
         async with manager.store.change() as document:
-            if (current := document[SNAPSHOTS].get(name, {})).get("id") == record["id"]:
-                del current["source"]
-                current["attributes"] |= (
-                    {"Status": "failed"} if failure else {"Status": "available", "PercentProgress": 100}
-                )
-                category = "failure" if failure else "backup"
-                record_event(document, EVENT_SOURCE, name, [category], failure or "Manual cluster snapshot created")
+            if (current := find_by_id(document, record["id"])) is not None:
+                _finish(document, current, failure)
                 return
-    await asyncio.to_thread(files.remove_snapshot, path)
+    await manager.get_component(SnapshotReplicas).remove(first["id"])
+    async with manager.store.change() as document:  # it may have been stored after its deletion
+        drop_stored(document, first)
+
+
+def _finish(document: Document, record: Record, failure: str) -> None:
+    attributes = record["attributes"]
+    del record["source"]
+    attributes |= {"Status": "failed"} if failure else {"Status": "available", "PercentProgress": 100}
+    message = failure or f"{attributes['SnapshotType'].capitalize()} cluster snapshot created"
+    record_event(document, EVENT_SOURCE, attributes[NAME], ["failure" if failure else "backup"], message)
 
 
 async def _write(manager: Manager, name: str, record: Record) -> None:
-    source, path = record["source"], get_snapshots_dir(manager) / record["id"]
+    source, threads = record["source"], manager.get_component(CopyThreads)
+    if "until_us" in source and "stored_name" not in record:  # an earlier release has requested it
+        async with manager.store.change() as document:
+            record = find_by_id(document, record["id"]) or dict(record)
+            record["stored_name"] = format_stored_name(name, record["id"])
+    if "until_us" in source:
+        cluster = await open_cluster(manager, source["cluster"])
+        await threads.run(partial(files.store_snapshot, cluster, source["until_us"], record["stored_name"]))
+    if record.get("is_only_stored"):
+        return
+    replicas, path = manager.get_component(SnapshotReplicas), get_snapshots_dir(manager) / record["id"]
     if "snapshot" in source:
-        work = partial(files.copy_snapshot, open_snapshot(manager, source["snapshot"]), source["new_key"], name, path)
-    elif (cluster := manager.clusters.get(source["cluster"])) is not None:
-        work = partial(files.write_snapshot, await open_cluster(manager, cluster), source["until_us"], name, path)
+        original = await open_snapshot(manager, source["snapshot"])
     else:
-        raise ControlError(f"cluster {source['cluster']} no longer exists")
-    await manager.get_component(CopyThreads).run(work)
+        original = await open_stored(manager, record)
+    async with replicas.locks[record["id"]]:
+        await threads.run(partial(files.copy_snapshot, original, source.get("new_key", ""), name, path))
+        if not manager.has_several_machines:
+            return
+        digest = await asyncio.to_thread(compute_digest, path)
+        async with manager.store.change() as document:
+            (find_by_id(document, record["id"]) or {})["digest"] = digest
+    await replicas.wait_for_majority(record | {"digest": digest})
 
 
-async def finish_reading(manager: Manager, cluster: ClusterRef, record: Record) -> None:
-    """Start the final snapshot of a cluster that has stopped, and wait for all snapshots and restores that read it."""
+async def finish_reading(manager: Manager, cluster: ClusterRef, _: Record) -> None:
+    """Export the manual snapshots of a cluster that has stopped, and wait for all work that reads it."""
+    await manager.get_component(StoredSnapshots).refresh([cluster], _LAST_REFRESH_S)
     async with manager.store.change() as document:
-        snapshot = document[SNAPSHOTS].get(record.get("final_snapshot") or "", {})
-        source = snapshot.get("source", {})
-        if source.get("cluster") == cluster.identifier and source["until_us"] is None:
-            source["until_us"], snapshot["attributes"]["SnapshotCreateTime"] = time.time_ns() // 1000, time.time()
+        for snapshot in list_of_cluster(document, cluster.resource_id):
+            source = snapshot.get("source", {})
+            if source.get("until_us", 0) is None:
+                source["until_us"], snapshot["attributes"]["SnapshotCreateTime"] = time.time_ns() // 1000, time.time()
+            elif snapshot.get("is_adopted") and snapshot.pop("is_only_stored", False):
+                snapshot["source"] = {"cluster": cluster.identifier, "is_final": True}
+                snapshot["attributes"]["Status"] = "copying"
     while is_being_read(manager.document, "cluster", cluster.identifier):
         await manager.store.wait_for_change(manager.store.revision, _IDLE_INTERVAL_S)

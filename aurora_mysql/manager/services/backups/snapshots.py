@@ -2,31 +2,30 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 
-from aurora_mysql.iam.identities import generate_id
+from aurora_mysql.cluster.state.api_snapshots import format_stored_name
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
-from aurora_mysql.manager.services.backups import files
-from aurora_mysql.manager.services.backups.inherited_guards import collect_guards
+from aurora_mysql.manager.services.backups import records
+from aurora_mysql.manager.services.backups.automated import AUTOMATED
 from aurora_mysql.manager.services.backups.records import (
     ARN_KIND,
-    DELETED_SNAPSHOTS,
     EVENT_SOURCE,
     INVALID_STATE,
     NOT_FOUND,
     SNAPSHOTS,
     find_available_snapshot,
     find_snapshot,
-    get_snapshots_dir,
     is_being_read,
 )
+from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotReplicas
 from aurora_mysql.manager.services.backups.snapshot_writer import finish_reading, write_snapshots
-from aurora_mysql.manager.services.backups.sources import READABLE_STATUSES, choose_new_key, collect_inherited
+from aurora_mysql.manager.services.backups.sources import choose_new_key
+from aurora_mysql.manager.services.backups.stored_snapshots import StoredSnapshots
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.descriptions import apply_filters
 from aurora_mysql.manager.services.rds.events import record_event
@@ -37,7 +36,7 @@ from aurora_mysql.manager.services.rds.names import (
     format_arn,
     resolve_name,
 )
-from aurora_mysql.manager.services.rds.records import find_cluster, require_status
+from aurora_mysql.manager.services.rds.records import find_by_resource_id, find_cluster
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds", tasks=[write_snapshots])
@@ -45,11 +44,6 @@ SERVICE = Service("rds", tasks=[write_snapshots])
 MAX_SNAPSHOTS, MAX_NAME_CHARS = 100, 255
 _NAME, _SOURCE, _TARGET = (f"{prefix}DBClusterSnapshotIdentifier" for prefix in ("", "Source", "Target"))
 _RESOURCE = find_resources(ARN_KIND, _NAME)
-_CLUSTER_MEMBERS = (
-    *("AvailabilityZones", "DBClusterIdentifier", "DbClusterResourceId", "ClusterCreateTime", "Port", "MasterUsername"),
-    *("Engine", "EngineMode", "EngineVersion", "IAMDatabaseAuthenticationEnabled"),
-    *("AllocatedStorage", "StorageEncrypted", "KmsKeyId", "StorageType"),
-)
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
     "db-cluster-snapshot-id": _NAME,
@@ -68,7 +62,7 @@ _SNAPSHOT_TYPES = ("manual", "automated", "shared", "public", "awsbackup")
 async def create_snapshot(call: Call) -> Params:
     async with call.manager.store.change() as document:
         cluster = find_cluster(call.manager, document, call.params["DBClusterIdentifier"])
-        require_status(cluster, *READABLE_STATUSES)
+        records.require_volume(cluster)
         record = _add_cluster_snapshot(call, document, _NAME, cluster, {"until_us": time.time_ns() // 1000})
     return {"DBClusterSnapshot": _describe(document, record)}
 
@@ -76,6 +70,7 @@ async def create_snapshot(call: Call) -> Params:
 def _add_final_snapshot(change: hooks.Change) -> None:
     if name := change.record["final_snapshot"]:
         change.call.require("rds:CreateDBClusterSnapshot", format_arn(change.call.manager, ARN_KIND, name))
+        records.require_volume(change.record)
         source = {"until_us": None, "is_final": True}
         _add_cluster_snapshot(change.call, change.document, "FinalDBSnapshotIdentifier", change.record, source)
 
@@ -84,30 +79,38 @@ def _add_cluster_snapshot(
     call: Call, document: Document, member: str, cluster: hooks.Record, source: Params
 ) -> hooks.Record:
     described = cluster["attributes"]
-    attributes = {name: described[name] for name in _CLUSTER_MEMBERS if name in described}
-    attributes |= {"Status": "creating", "SnapshotCreateTime": time.time(), "LicenseModel": described["Engine"]}
-    source = source | {"cluster": described["DBClusterIdentifier"]}
-    inherits = collect_inherited(cluster) | {"guards": collect_guards(call.manager, cluster)}
-    record = {"attributes": attributes, "inherits": inherits, "source": source}
+    record = records.build_record(call.manager, cluster)
+    record["source"] = source | {"cluster": described["DBClusterIdentifier"]}
     _add_record(call, document, member, record, described["DBClusterArn"] if described["CopyTagsToSnapshot"] else "")
+    record["stored_name"] = format_stored_name(record["attributes"][_NAME], record["id"])
     return record
 
 
 def _add_record(call: Call, document: Document, member: str, record: hooks.Record, tags_from: str) -> None:
     """Add a snapshot that the parameter `member` names. Without `Tags`, it gets the tags of the ARN `tags_from`."""
-    name = check_identifier(call.params[member], member, MAX_NAME_CHARS)
-    if name in document[SNAPSHOTS]:
-        raise ApiError("DBClusterSnapshotAlreadyExistsFault", f"DBClusterSnapshot {name} already exists.")
-    if len(document[SNAPSHOTS]) >= MAX_SNAPSHOTS:
-        raise ApiError("SnapshotQuotaExceededFault", f"A manager has at most {MAX_SNAPSHOTS} snapshots.")
-    arn = format_arn(call.manager, ARN_KIND, name)
-    record["id"] = generate_id("snapshot-", 26)
-    record["attributes"] |= {_NAME: name, "DBClusterSnapshotArn": arn, "SnapshotType": "manual", "PercentProgress": 0}
-    document[SNAPSHOTS][name] = record
+    name, tags = check_identifier(call.params[member], member, MAX_NAME_CHARS), list_tags(document, tags_from)
+    if (other := document[SNAPSHOTS].get(name)) is not None:
+        if not other.get("is_adopted") or "source" in other or not other.get("is_only_stored"):
+            raise ApiError("DBClusterSnapshotAlreadyExistsFault", f"DBClusterSnapshot {name} already exists.")
+        _qualify_name(call, document, other)
+    if sum(not one.get("is_only_stored") for one in document[SNAPSHOTS].values()) >= MAX_SNAPSHOTS:
+        raise ApiError("SnapshotQuotaExceededFault", f"A manager has at most {MAX_SNAPSHOTS} manual snapshots.")
+    arn = records.store_record(call.manager, document, name, record, "manual")
     if not call.params.get("Tags"):
-        add_tags(document, arn, list_tags(document, tags_from))
+        add_tags(document, arn, tags)
     add_initial_tags(call, document, arn, call.params)
     record_event(document, EVENT_SOURCE, name, ["backup"], "Creating manual cluster snapshot")
+
+
+def _qualify_name(call: Call, document: Document, adopted: hooks.Record) -> None:
+    """Free the name of a snapshot of the command line, which has never kept the API from using that name."""
+    old_name, old_arn = adopted["attributes"][_NAME], adopted["attributes"]["DBClusterSnapshotArn"]
+    name = records.choose_adopted_name(document, adopted)
+    del document[SNAPSHOTS][old_name]
+    add_tags(
+        document, records.store_record(call.manager, document, name, adopted, "manual"), list_tags(document, old_arn)
+    )
+    remove_tags(document, old_arn)
 
 
 @SERVICE.action(
@@ -115,6 +118,7 @@ def _add_record(call: Call, document: Document, member: str, record: hooks.Recor
 )
 async def copy_snapshot(call: Call) -> Params:
     manager, params = call.manager, call.params
+    await manager.get_component(StoredSnapshots).find(params[_SOURCE])
     seen = find_available_snapshot(manager, manager.document, params[_SOURCE])
     new_key = await choose_new_key(manager, params, seen["inherits"])
     async with manager.store.change() as document:
@@ -122,9 +126,12 @@ async def copy_snapshot(call: Call) -> Params:
         source_arn = source["attributes"]["DBClusterSnapshotArn"]
         key = {"StorageEncrypted": True, "KmsKeyId": params["KmsKeyId"]} if params.get("KmsKeyId") else {}
         record = {
-            "attributes": source["attributes"] | key | {"Status": "copying", "SourceDBClusterSnapshotArn": source_arn},
+            "id": records.generate_snapshot_id(),
+            "attributes": source["attributes"]
+            | key
+            | {"Status": "copying", "PercentProgress": 0, "SourceDBClusterSnapshotArn": source_arn},
             "inherits": source["inherits"] | {"parameters": source["inherits"]["parameters"] | key},
-            "source": {"snapshot": seen["id"], "new_key": new_key},
+            "source": records.describe_source(seen) | {"new_key": new_key},
         }
         _add_record(call, document, _TARGET, record, source_arn if params.get("CopyTags") else "")
     return {"DBClusterSnapshot": _describe(document, record)}
@@ -137,11 +144,17 @@ async def copy_snapshot(call: Call) -> Params:
     _RESOURCE,
 )
 async def describe_snapshots(call: Call) -> Params:
-    manager, params, document = call.manager, call.params, call.manager.document
+    manager, params = call.manager, call.params
     if params.get("SnapshotType", "manual") not in _SNAPSHOT_TYPES:
         raise InvalidParameter(f"SnapshotType must be one of {', '.join(_SNAPSHOT_TYPES)}.")
     wanted = {member: params.get(member) for member in ("DbClusterResourceId", "SnapshotType")}
     wanted["DBClusterIdentifier"] = resolve_name(manager, "cluster", params.get("DBClusterIdentifier", ""))
+    if params.get(_NAME):
+        await manager.get_component(StoredSnapshots).find(params[_NAME])
+    else:
+        clusters = (one for name, one in manager.clusters.items() if wanted["DBClusterIdentifier"] in ("", name))
+        await manager.get_component(StoredSnapshots).refresh(clusters)
+    document = manager.document
     found = (
         [find_snapshot(manager, document, params[_NAME])] if params.get(_NAME) else list(document[SNAPSHOTS].values())
     )
@@ -156,18 +169,21 @@ async def describe_snapshots(call: Call) -> Params:
 @SERVICE.action("DeleteDBClusterSnapshot", _NAME, _RESOURCE)
 async def delete_snapshot(call: Call) -> Params:
     """Delete a snapshot. For an unfinished one, its writer removes the files."""
-    async with call.manager.store.change() as document:
-        record = find_snapshot(call.manager, document, call.params[_NAME])
+    manager, stored = call.manager, call.manager.get_component(StoredSnapshots)
+    await stored.find(call.params[_NAME])
+    async with manager.store.change() as document:
+        record = find_snapshot(manager, document, call.params[_NAME])
         description = _describe(document, record) | {"Status": "deleted"}
         name = description[_NAME]
+        if description["SnapshotType"] == AUTOMATED:
+            raise ApiError(INVALID_STATE, "Only manual snapshots can be deleted. Shorten the retention period instead.")
         if is_being_read(document, "snapshot", record["id"]):
             raise ApiError(INVALID_STATE, f"DBClusterSnapshot {name} is being copied or restored.")
-        del document[SNAPSHOTS][name]
-        document[DELETED_SNAPSHOTS] = dict.fromkeys([*document[DELETED_SNAPSHOTS], record["id"]][-MAX_SNAPSHOTS:], True)
-        remove_tags(document, description["DBClusterSnapshotArn"])
+        records.remove_record(document, name)
         record_event(document, EVENT_SOURCE, name, ["deletion"], "Deleted manual cluster snapshot")
     if "source" not in record:
-        await asyncio.to_thread(files.remove_snapshot, get_snapshots_dir(call.manager) / record["id"])
+        await manager.get_component(SnapshotReplicas).remove(record["id"])
+    await stored.refresh(filter(None, [find_by_resource_id(manager, description["DbClusterResourceId"])]))
     return {"DBClusterSnapshot": description}
 
 
@@ -193,6 +209,7 @@ def _describe(document: Document, record: hooks.Record) -> Params:
     return {**attributes, "TagList": list_tags(document, attributes["DBClusterSnapshotArn"])}
 
 
+hooks.VOLUME_READERS.append(lambda document, name: is_being_read(document, "cluster", name))
 hooks.DELETE_CHECKS.append(_add_final_snapshot)
 hooks.BEFORE_DELETE.append(finish_reading)
 hooks.RESOURCE_KINDS[ARN_KIND] = hooks.ResourceKind(lambda document, name: name in document[SNAPSHOTS], NOT_FOUND)

@@ -1,51 +1,40 @@
-"""What snapshots and restores share: access to their source, what they inherit from it, and their worker threads."""
+"""What snapshots and restores share: access to their source, their key, and their worker threads."""
 
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import threading
 from collections.abc import Callable
 from concurrent.futures import CancelledError, ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
+from typing import TypeVar
 
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
+from aurora_mysql.errors import StorageError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager, Params
-from aurora_mysql.manager.services.backups.files import Progress, SourceCluster
+from aurora_mysql.manager.services.backups.files import (
+    ExportedSnapshot,
+    Progress,
+    SourceCluster,
+    SourceSnapshot,
+    StoredSnapshot,
+)
+from aurora_mysql.manager.services.backups.records import find_by_id, get_snapshots_dir
+from aurora_mysql.manager.services.backups.snapshot_replicas import SnapshotReplicas
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.keys import check_key, resolve_key
-from aurora_mysql.manager.services.rds.records import CREATE_DATABASE, SET_PASSWORD
+from aurora_mysql.manager.services.rds.records import find_by_resource_id
 
-#: The stored statuses of a cluster whose directory is complete and is not about to be removed.
-READABLE_STATUSES = ("available", "starting", "stopping", "stopped")
+T = TypeVar("T")
 
 _MAX_PARALLEL_COPIES = 4
-_INHERITED = (
-    "MasterUsername",
-    "DatabaseName",
-    "Engine",
-    "EngineVersion",
-    "BackupRetentionPeriod",
-    "StorageEncrypted",
-    "KmsKeyId",
-)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def to_microseconds(instant: datetime) -> int:
     return (instant.replace(tzinfo=instant.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
-
-
-def collect_inherited(cluster: Record) -> Record:
-    """Return the `parameters` of a cluster that is restored from this one, and the `operations` that its data lacks.
-
-    A cluster that has had no instance yet has neither its master password nor its first database.
-    """
-    attributes = cluster["attributes"]
-    return {
-        "parameters": {name: attributes[name] for name in _INHERITED if name in attributes},
-        "operations": [op for op in cluster["operations"] if op["kind"] in (SET_PASSWORD, CREATE_DATABASE)],
-    }
 
 
 async def choose_new_key(manager: Manager, params: Params, inherited: Record) -> str:
@@ -57,12 +46,45 @@ async def choose_new_key(manager: Manager, params: Params, inherited: Record) ->
     return "" if current and key == resolve_key(manager, current) else key
 
 
-async def open_cluster(manager: Manager, cluster: ClusterRef) -> SourceCluster:
-    """Return a cluster with every commit that it has acknowledged. Raises NoResponseError while it has no writer."""
-    vdl = None
+async def open_cluster(manager: Manager, name: str) -> SourceCluster:
+    """Return a cluster with every commit that it has acknowledged.
+
+    Raises:
+        NoResponseError: it has no writer now, or too few of its machines serve their copies.
+        ControlError: it no longer exists.
+    """
+    if (cluster := manager.clusters.get(name)) is None:
+        raise ControlError(f"cluster {name} no longer exists")
+    source = SourceCluster(cluster.directory, None, manager.config.encryption_key)
     if cluster.directory.find_process("supervisor") is not None:
-        vdl = int((await fetch_volume(cluster))["vdl"])
-    return SourceCluster(cluster.directory, vdl, manager.config.encryption_key)
+        return dataclasses.replace(source, vdl=int((await fetch_volume(cluster))["vdl"]))
+    if not manager.has_several_machines:
+        return source
+    if not cluster.directory.exists():
+        raise NoResponseError(f"this machine has not joined cluster {name} yet")
+    try:
+        return dataclasses.replace(
+            source, vdl=await manager.get_component(CopyThreads).run(lambda _: source.open_history().vdl())
+        )
+    except StorageError as error:
+        raise NoResponseError(f"cluster {name} can't be read yet: {error}") from None
+
+
+async def open_snapshot(manager: Manager, snapshot_id: str) -> SourceSnapshot:
+    """Return a snapshot's export, or else the snapshot in its cluster's chunk store. Raises like `open_cluster`."""
+    if (record := find_by_id(manager.document, snapshot_id)) is None:
+        raise ControlError("the snapshot no longer exists")
+    if record.get("is_only_stored"):
+        return await open_stored(manager, record)
+    await manager.get_component(SnapshotReplicas).fetch(record)
+    return ExportedSnapshot(get_snapshots_dir(manager) / snapshot_id, manager.config.encryption_key)
+
+
+async def open_stored(manager: Manager, snapshot: Record) -> SourceSnapshot:
+    cluster = find_by_resource_id(manager, snapshot["attributes"]["DbClusterResourceId"])
+    if cluster is None:
+        raise ControlError("the snapshot's cluster no longer exists")
+    return StoredSnapshot(await open_cluster(manager, cluster.identifier), snapshot["stored_name"])
 
 
 async def fetch_volume(cluster: ClusterRef) -> Params:
@@ -82,7 +104,7 @@ class CopyThreads:
     def __init__(self, _: Manager) -> None:
         self._pool = ThreadPoolExecutor(_MAX_PARALLEL_COPIES, thread_name_prefix="backups")
 
-    async def run(self, work: Callable[[Progress], None]) -> None:
+    async def run(self, work: Callable[[Progress], T]) -> T:
         """Run `work`. A caller that is cancelled waits until the work has ended after its current chunk."""
         cancelled = threading.Event()
 
@@ -93,7 +115,7 @@ class CopyThreads:
         submitted = self._pool.submit(work, check)
         running = asyncio.wrap_future(submitted)
         try:
-            await asyncio.shield(running)
+            return await asyncio.shield(running)
         except asyncio.CancelledError:
             cancelled.set()
             submitted.cancel()

@@ -14,11 +14,11 @@ from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Params
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.backups.files import SourceCluster
-from aurora_mysql.manager.services.backups.sources import READABLE_STATUSES
+from aurora_mysql.manager.services.backups.records import READABLE_STATUSES
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.home import DAY_S
 from aurora_mysql.manager.services.rds.observer import Observer
+from aurora_mysql.manager.services.rds.time_windows import DAY_S
 from aurora_mysql.storage.checkpoints.shortening import describe_cause
 
 log = logging.getLogger(__name__)

@@ -29,7 +29,7 @@ SERVICE = Service("ec2")
 
 MAX_GROUPS, MAX_TEXT_CHARS = 500, 255
 _DEFAULT_NAME = "default"
-#: By id, each group's `GroupId`, `GroupName`, `Description` and `rules`.
+#: By id, each group's `GroupId`, `GroupName`, `Description` and `rules`, and its `VpcId` if the request named one.
 _TABLE = "ec2.security_groups"
 
 
@@ -99,7 +99,8 @@ SERVICE.settings[API_RULES] = _derive_rules
 
 
 def _find_creation_resources(call: Call) -> list[str]:
-    return [format_arn(call.manager, get_vpc_id(call.manager)), call.manager.format_arn("ec2", "security-group/*")]
+    vpc_id = call.params.get("VpcId") or get_vpc_id(call.manager)
+    return [format_arn(call.manager, vpc_id), call.manager.format_arn("ec2", "security-group/*")]
 
 
 @SERVICE.action("CreateSecurityGroup", "GroupName Description VpcId TagSpecifications", _find_creation_resources)
@@ -117,6 +118,8 @@ async def create_security_group(call: Call) -> Params:
         if len(list_groups(document)) >= MAX_GROUPS:
             raise ApiError("SecurityGroupLimitExceeded", f"There may be at most {MAX_GROUPS} security groups.")
         group_id = add_group(document, name, description, ())
+        if params.get("VpcId"):
+            document[_TABLE][group_id]["VpcId"] = params["VpcId"]
         add_initial_tags(call, document, group_id)
     arn = format_arn(manager, group_id)
     return {"GroupId": group_id, "SecurityGroupArn": arn, "Tags": list_tags(document, arn)}
@@ -180,7 +183,7 @@ async def describe_security_groups(call: Call) -> Params:
         {
             **{member: group[member] for member in ("GroupId", "GroupName", "Description")},
             "SecurityGroupArn": format_arn(manager, group["GroupId"]),
-            "VpcId": get_vpc_id(manager),
+            "VpcId": group.get("VpcId") or get_vpc_id(manager),
             "OwnerId": manager.account,
             "IpPermissions": join_permissions((r for r in group["rules"] if not r["IsEgress"]), manager.account),
             "IpPermissionsEgress": join_permissions((r for r in group["rules"] if r["IsEgress"]), manager.account),

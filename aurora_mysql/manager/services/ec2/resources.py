@@ -85,9 +85,9 @@ def describe(call: Call, prefix: str, member: str, ids_parameter: str, items: li
     items = [{**item, "Tags": list_tags(manager.document, format_arn(manager, item[key]))} for item in items]
 
     def build_key(item: Params) -> SortKey:
-        """Put the default security group first, and subnets in the order of their zones."""
+        """Put the default security group, VPC and subnets first, and subnets in the order of their zones."""
         name = item.get("GroupName") or item.get("AvailabilityZone", "")
-        return name != "default", name, item[key]
+        return not (name == "default" or item.get("IsDefault") or item.get("DefaultForAz")), name, item[key]
 
     return select_page(call.params, member, items, filters, build_key)
 

@@ -8,8 +8,8 @@ from aurora_mysql.manager.core.paging import by_members
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 from aurora_mysql.manager.services.ec2.groups import list_groups
-from aurora_mysql.manager.services.ec2.resources import KINDS, LISTING, derive_id, format_arn, get_kind, select_page
-from aurora_mysql.manager.services.ec2.vpc import get_vpc_id, list_subnets
+from aurora_mysql.manager.services.ec2.resources import KINDS, LISTING, format_arn, get_kind, select_page
+from aurora_mysql.manager.services.ec2.vpc import list_resource_ids
 
 SERVICE = Service("ec2")
 
@@ -17,8 +17,7 @@ SERVICE = Service("ec2")
 def _list_ids(manager: Manager, document: Document) -> list[str]:
     groups = list_groups(document)
     rule_ids = (rule["SecurityGroupRuleId"] for group in groups.values() for rule in group["rules"])
-    subnet_ids = (subnet["SubnetId"] for subnet in list_subnets(manager))
-    return [get_vpc_id(manager), derive_id(document, "rtb"), *subnet_ids, *groups, *rule_ids]
+    return [*list_resource_ids(manager), *groups, *rule_ids]
 
 
 def _find_resources(call: Call) -> list[str]:

@@ -1,4 +1,7 @@
-"""The default VPC, which stands for the loopback network of the clusters' endpoints, with a subnet in each zone."""
+"""The VPCs, each with a subnet in every zone.
+
+The default VPC stands for the loopback network. The *open* VPC stands for `[manager] cluster_network`, if that is set.
+"""
 
 from __future__ import annotations
 
@@ -19,17 +22,36 @@ from aurora_mysql.manager.services.ec2.resources import (
 SERVICE = Service("ec2")
 
 #: A rule for the VPC's network therefore allows the clients on this machine.
-NETWORK = ipaddress.IPv4Network("127.0.0.0/16")
+LOOPBACK_NETWORK = ipaddress.IPv4Network("127.0.0.0/16")
+#: The names from which the ids of a VPC and of its parts are derived.
+DEFAULT_VPC, OPEN_VPC = "", "open"
 _ATTRIBUTES = {"enableDnsSupport": True, "enableDnsHostnames": True, "enableNetworkAddressUsageMetrics": False}
 
 
-def get_vpc_id(manager: Manager) -> str:
-    return derive_id(manager.document, "vpc")
+def get_vpc_id(manager: Manager, vpc: str = DEFAULT_VPC) -> str:
+    return derive_id(manager.document, "vpc", vpc)
+
+
+def _list_networks(manager: Manager) -> dict[str, ipaddress.IPv4Network]:
+    text = manager.config.cluster_network
+    return {DEFAULT_VPC: LOOPBACK_NETWORK} | ({OPEN_VPC: ipaddress.IPv4Network(text)} if text else {})
+
+
+def require_open_network(manager: Manager) -> ipaddress.IPv4Network:
+    if (network := _list_networks(manager).get(OPEN_VPC)) is None:
+        raise ApiError("InvalidVPCNetworkStateFault", "The manager's configuration has no `[manager] cluster_network`.")
+    return network
 
 
 def require_vpc(manager: Manager, vpc_id: str) -> None:
-    if vpc_id != get_vpc_id(manager):
+    if all(vpc_id != get_vpc_id(manager, vpc) for vpc in _list_networks(manager)):
         raise build_not_found("vpc", vpc_id)
+
+
+def list_resource_ids(manager: Manager) -> list[str]:
+    """Return the ids of the VPCs, their route tables and their subnets."""
+    ids = [derive_id(manager.document, prefix, vpc) for vpc in _list_networks(manager) for prefix in ("vpc", "rtb")]
+    return [*ids, *(subnet["SubnetId"] for subnet in list_subnets(manager))]
 
 
 def _list_zones(manager: Manager) -> list[Params]:
@@ -42,45 +64,54 @@ def _list_zones(manager: Manager) -> list[Params]:
     ]
 
 
+def list_subnet_zones(manager: Manager, vpc: str) -> dict[str, Params]:
+    """Return the zones by the id of their subnet. This works also for an open VPC that is no longer configured."""
+    return {derive_id(manager.document, "subnet", vpc + zone["ZoneName"][-1]): zone for zone in _list_zones(manager)}
+
+
 def list_subnets(manager: Manager) -> list[Params]:
     return [
         {
-            "SubnetId": (subnet_id := derive_id(manager.document, "subnet", zone["ZoneName"][-1])),
+            "SubnetId": subnet_id,
             "SubnetArn": format_arn(manager, subnet_id),
-            "VpcId": get_vpc_id(manager),
+            "VpcId": get_vpc_id(manager, vpc),
             "OwnerId": manager.account,
             "State": "available",
-            "CidrBlock": str(network),
+            "CidrBlock": str(part),
             "AvailabilityZone": zone["ZoneName"],
             "AvailabilityZoneId": zone["ZoneId"],
-            "DefaultForAz": True,
+            "DefaultForAz": vpc == DEFAULT_VPC,
             "MapPublicIpOnLaunch": False,
         }
-        for zone, network in zip(_list_zones(manager), NETWORK.subnets(2), strict=False)
+        for vpc, network in _list_networks(manager).items()
+        for (subnet_id, zone), part in zip(list_subnet_zones(manager, vpc).items(), network.subnets(2), strict=False)
     ]
+
+
+def _describe_vpc(manager: Manager, vpc: str, network: ipaddress.IPv4Network) -> Params:
+    association = {
+        "AssociationId": derive_id(manager.document, "vpc-cidr-assoc", vpc),
+        "CidrBlock": str(network),
+        "CidrBlockState": {"State": "associated"},
+    }
+    return {
+        "VpcId": get_vpc_id(manager, vpc),
+        "OwnerId": manager.account,
+        "State": "available",
+        "IsDefault": vpc == DEFAULT_VPC,
+        "InstanceTenancy": "default",
+        "CidrBlock": str(network),
+        "CidrBlockAssociationSet": [association],
+    }
 
 
 @SERVICE.action("DescribeVpcs", f"VpcIds {LISTING}")
 async def describe_vpcs(call: Call) -> Params:
-    manager = call.manager
-    association = {
-        "AssociationId": derive_id(manager.document, "vpc-cidr-assoc"),
-        "CidrBlock": str(NETWORK),
-        "CidrBlockState": {"State": "associated"},
-    }
-    vpc = {
-        "VpcId": get_vpc_id(manager),
-        "OwnerId": manager.account,
-        "State": "available",
-        "IsDefault": True,
-        "InstanceTenancy": "default",
-        "CidrBlock": str(NETWORK),
-        "CidrBlockAssociationSet": [association],
-    }
+    vpcs = [_describe_vpc(call.manager, *item) for item in _list_networks(call.manager).items()]
     filters = {"vpc-id": "VpcId", "state": "State", "owner-id": "OwnerId"}
     filters |= dict.fromkeys(("is-default", "isDefault"), "IsDefault")
     filters |= dict.fromkeys(("cidr", "cidr-block", "cidrBlock", "cidr-block-association.cidr-block"), "CidrBlock")
-    return describe(call, "vpc", "Vpcs", "VpcIds", [vpc], filters)
+    return describe(call, "vpc", "Vpcs", "VpcIds", vpcs, filters)
 
 
 @SERVICE.action(
@@ -104,30 +135,33 @@ async def describe_subnets(call: Call) -> Params:
     return describe(call, "subnet", "Subnets", "SubnetIds", list_subnets(call.manager), filters)
 
 
-@SERVICE.action("DescribeRouteTables", f"RouteTableIds {LISTING}")
-async def describe_route_tables(call: Call) -> Params:
-    manager = call.manager
-    table_id = derive_id(manager.document, "rtb")
+def _describe_route_table(manager: Manager, vpc: str, network: ipaddress.IPv4Network) -> Params:
+    table_id = derive_id(manager.document, "rtb", vpc)
     association = {
-        "RouteTableAssociationId": derive_id(manager.document, "rtbassoc"),
+        "RouteTableAssociationId": derive_id(manager.document, "rtbassoc", vpc),
         "RouteTableId": table_id,
         "Main": True,
         "AssociationState": {"State": "associated"},
     }
-    table = {
+    return {
         "RouteTableId": table_id,
-        "VpcId": get_vpc_id(manager),
+        "VpcId": get_vpc_id(manager, vpc),
         "OwnerId": manager.account,
         "Associations": [association],
-        "Routes": [{"DestinationCidrBlock": str(NETWORK), "GatewayId": "local", "State": "active"}],
+        "Routes": [{"DestinationCidrBlock": str(network), "GatewayId": "local", "State": "active"}],
     }
+
+
+@SERVICE.action("DescribeRouteTables", f"RouteTableIds {LISTING}")
+async def describe_route_tables(call: Call) -> Params:
+    tables = [_describe_route_table(call.manager, *item) for item in _list_networks(call.manager).items()]
     filters: Filters = {
         "route-table-id": "RouteTableId",
         "vpc-id": "VpcId",
         "association.main": lambda item: (one["Main"] for one in item["Associations"]),
         "association.subnet-id": lambda item: (one.get("SubnetId") for one in item["Associations"]),
     }
-    return describe(call, "rtb", "RouteTables", "RouteTableIds", [table], filters)
+    return describe(call, "rtb", "RouteTables", "RouteTableIds", tables, filters)
 
 
 @SERVICE.action("DescribeAvailabilityZones", "ZoneNames ZoneIds AllAvailabilityZones Filters")

@@ -17,11 +17,12 @@ from aurora_mysql.manager.services.rds.engines import (
     get_family,
     is_version,
 )
+from aurora_mysql.manager.services.rds.time_windows import DEFAULTS, MAINTENANCE_WINDOW
 
 LOG_TYPES = ("audit", "error", "general", "slowquery")
 MAX_TEXT_CHARS = 255
 
-#: Parameters that are returned as given, and have no effect.
+#: The parameters of both clusters and instances that are stored as given.
 _RECORDED = "PreferredMaintenanceWindow AutoMinorVersionUpgrade MonitoringInterval MonitoringRoleArn"
 _RECORDED += " PerformanceInsightsRetentionPeriod PerformanceInsightsKMSKeyId DatabaseInsightsMode"
 _CLUSTER_COPIED = f"{_RECORDED} PreferredBackupWindow StorageType EngineLifecycleSupport NetworkType EngineVersion"
@@ -98,8 +99,7 @@ def build_cluster_defaults(engine: str = MYSQL, version: str = "") -> dict[str, 
         "AllocatedStorage": 1,
         "BackupRetentionPeriod": 1,
         "BacktrackWindow": 0,
-        "PreferredBackupWindow": "03:00-03:30",
-        "PreferredMaintenanceWindow": "sun:04:00-sun:04:30",
+        **DEFAULTS,
         "DBClusterParameterGroup": name_default_group(identity),
         "DBSubnetGroup": "default",
         "VpcSecurityGroups": [],
@@ -123,7 +123,7 @@ def build_instance_defaults(cluster: Mapping[str, Any]) -> dict[str, Any]:
         "Engine": cluster["Engine"],
         "PromotionTier": 1,
         "DBParameterGroups": _describe_parameter_group(name_default_group(cluster)),
-        "PreferredMaintenanceWindow": "sun:04:00-sun:04:30",
+        MAINTENANCE_WINDOW: DEFAULTS[MAINTENANCE_WINDOW],
         "AutoMinorVersionUpgrade": True,
         "PubliclyAccessible": False,
         "CopyTagsToSnapshot": False,

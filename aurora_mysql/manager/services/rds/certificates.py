@@ -1,5 +1,79 @@
-"""Register this module's service."""
+"""List the TLS certificates that the clusters present: the one in `[tls]`, and those that clusters have generated."""
 
-from aurora_mysql.manager.core.context import Service
+from __future__ import annotations
+
+import asyncio
+import logging
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+
+from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.paging import paginate
+from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.addresses import is_open
+from aurora_mysql.manager.services.rds.names import format_arn
+from aurora_mysql.session.tls import PUBLIC_CERTIFICATE_FILE
+
+log = logging.getLogger(__name__)
 
 SERVICE = Service("rds")
+
+_CONFIGURED = "configured"
+
+
+def _name_certificate(manager: Manager, cluster: ClusterRef) -> str:
+    is_configured = manager.config.tls_cert and (cluster.is_home or is_open(cluster.attributes))
+    return _CONFIGURED if is_configured else f"generated-{cluster.resource_id.lower()}"
+
+
+def _describe_all(manager: Manager, paths: dict[str, Path]) -> list[Params]:
+    certificates = []
+    for name, path in paths.items():
+        try:
+            certificate = x509.load_pem_x509_certificate(path.read_bytes())
+        except FileNotFoundError:  # the cluster has had no instance on this machine
+            continue
+        except (OSError, ValueError) as error:
+            log.warning("the certificate %s can't be read: %s", path, error)
+            continue
+        certificates.append(
+            {
+                "CertificateIdentifier": name,
+                "CertificateArn": format_arn(manager, "cert", name),
+                "CertificateType": "CA",
+                "Thumbprint": certificate.fingerprint(hashes.SHA1()).hex(),
+                "ValidFrom": certificate.not_valid_before_utc,
+                "ValidTill": certificate.not_valid_after_utc,
+                "CustomerOverride": False,
+            }
+        )
+    return certificates
+
+
+@SERVICE.action("DescribeCertificates", "CertificateIdentifier MaxRecords Marker")
+async def describe_certificates(call: Call) -> Params:
+    manager = call.manager
+    paths = {
+        _name_certificate(manager, one): one.directory.root / PUBLIC_CERTIFICATE_FILE
+        for one in manager.clusters.values()
+    }
+    if manager.config.tls_cert:
+        paths[_CONFIGURED] = Path(manager.config.tls_cert)
+    found = await asyncio.to_thread(_describe_all, manager, paths)
+    if wanted := call.params.get("CertificateIdentifier"):
+        found = [certificate for certificate in found if certificate["CertificateIdentifier"] == wanted]
+        if not found:
+            raise ApiError("CertificateNotFound", f"Certificate {wanted[:200]} not found.", status=404)
+    page = paginate(call.params, "Certificates", found, lambda certificate: (certificate["CertificateIdentifier"],))
+    return page | ({"DefaultCertificateForNewLaunches": _CONFIGURED} if manager.config.tls_cert else {})
+
+
+async def _add_certificate(manager: Manager, cluster: ClusterRef, view: Params) -> None:
+    view["CertificateDetails"] = {"CAIdentifier": _name_certificate(manager, cluster)}
+
+
+hooks.INSTANCE_VIEWS.append(_add_certificate)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import copy
 import re
+from contextlib import nullcontext
 
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
@@ -16,16 +18,20 @@ from aurora_mysql.manager.services.rds.attributes import CLUSTER_PARAMETERS, app
 from aurora_mysql.manager.services.rds.classes import SERVERLESS, compute_resources
 from aurora_mysql.manager.services.rds.descriptions import apply_filters, describe_clusters
 from aurora_mysql.manager.services.rds.events import record_event
-from aurora_mysql.manager.services.rds.home import DAY_S, sync_home
+from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.keys import check_key
 from aurora_mysql.manager.services.rds.lifecycle import request_restart
-from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, format_arn, resolve_name
+from aurora_mysql.manager.services.rds.maintenance import split_changes
+from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.observer import Observer, find_writer, list_serving_readers
+from aurora_mysql.manager.services.rds.renames import NameLocks, check_cluster_name, rename_cluster
+from aurora_mysql.manager.services.rds.time_windows import DAY_S
 
 SERVICE = Service("rds")
 
 _INVALID_STATE, _INVALID_COMBINATION = "InvalidDBClusterStateFault", "InvalidParameterCombination"
+_NEW_NAME = "NewDBClusterIdentifier"
 _SYSTEM_DATABASES = ("mysql", "sys", "information_schema", "performance_schema")
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
@@ -99,38 +105,57 @@ async def create_db_cluster(call: Call) -> Params:
 @SERVICE.action(
     "ModifyDBCluster",
     f"{CLUSTER_PARAMETERS} ApplyImmediately MasterUserPassword RotateMasterUserPassword AllowMajorVersionUpgrade"
-    " CloudwatchLogsExportConfiguration",
-    CLUSTER_RESOURCE,
+    " CloudwatchLogsExportConfiguration NewDBClusterIdentifier",
+    find_resources("cluster", "DBClusterIdentifier", _NEW_NAME),
 )
 async def modify_db_cluster(call: Call) -> Params:
-    params = call.params
-    async with call.manager.store.change() as document:
+    manager, seen = call.manager, _find(call, call.manager.document)
+    resource_id, may_rename = (
+        seen["attributes"]["DbClusterResourceId"],
+        _NEW_NAME in call.params | seen.get("pending", {}),
+    )
+    async with (
+        manager.get_component(NameLocks).hold(resource_id) if may_rename else nullcontext(),
+        manager.store.change() as document,
+    ):
         record = _find(call, document)
         records.require_status(record, "available", "creating", "starting", "stopped", "failed")
-        attributes, before = record["attributes"], dict(record["attributes"])
-        apply_cluster_parameters(attributes, params)
-        instances = records.list_instances(document, attributes["DBClusterIdentifier"])
-        if params.get("Port", attributes["Port"]) != attributes["Port"]:
-            _change_port(record, instances, params["Port"])
-        if "MasterUserPassword" in params:
-            records.set_master_password(record, check_password(params["MasterUserPassword"]))
-        if record["is_home"]:
-            _keep_backup_windows(record, params)
-        for instance in instances:
-            is_serverless = instance["attributes"]["DBInstanceClass"] == SERVERLESS
-            if is_serverless and compute_resources(SERVERLESS, before) != compute_resources(SERVERLESS, attributes):
-                request_restart(instance, "modifying", may_fail_over=True)
-        for check in hooks.CLUSTER_CHECKS:
-            check(hooks.Change(call, document, record, params))
-        if changed := sorted(name for name, value in attributes.items() if before.get(name) != value):
-            name, message = attributes["DBClusterIdentifier"], f"Modified {', '.join(changed)}"
-            record_event(document, "db-cluster", name, ["configuration change"], message)
+        apply_cluster_parameters(copy.deepcopy(record["attributes"]), call.params)  # this checks what has to wait
+        params = split_changes(document, record, call.params)
+        _apply_changes(call, document, record, params)
+        if _NEW_NAME in params:
+            if not may_rename or record["attributes"]["DbClusterResourceId"] != resource_id:
+                raise ApiError(_INVALID_STATE, "Another request is renaming the cluster.")
+            rename_cluster(manager, document, record, params[_NEW_NAME])
+        elif _NEW_NAME in call.params and _NEW_NAME in record.get("pending", ()):
+            check_cluster_name(document, record, call.params[_NEW_NAME])
     return await _respond(call, document, record)
+
+
+def _apply_changes(call: Call, document: Document, record: hooks.Record, params: Params) -> None:
+    attributes, before = record["attributes"], dict(record["attributes"])
+    apply_cluster_parameters(attributes, params)
+    instances = records.list_instances(document, attributes["DBClusterIdentifier"])
+    if params.get("Port", attributes["Port"]) != attributes["Port"]:
+        _change_port(record, instances, params["Port"])
+    if "MasterUserPassword" in params:
+        records.set_master_password(record, check_password(params["MasterUserPassword"]))
+    if record["is_home"]:
+        _keep_backup_windows(record, params)
+    for instance in instances:
+        is_serverless = instance["attributes"]["DBInstanceClass"] == SERVERLESS
+        if is_serverless and compute_resources(SERVERLESS, before) != compute_resources(SERVERLESS, attributes):
+            request_restart(instance, "modifying", may_fail_over=True)
+    for check in hooks.CLUSTER_CHECKS:
+        check(hooks.Change(call, document, record, params))
+    if changed := sorted(name for name, value in attributes.items() if before.get(name) != value):
+        name, message = attributes["DBClusterIdentifier"], f"Modified {', '.join(changed)}"
+        record_event(document, "db-cluster", name, ["configuration change"], message)
 
 
 def _change_port(record: hooks.Record, instances: list[hooks.Record], port: int) -> None:
     _refuse_home(record, "Change its port in its configuration file.")
-    if port == record["attributes"].get("MysqlPort") or not is_port_free(record["attributes"]["Endpoint"], port):
+    if port == record["attributes"].get("MysqlPort") or not is_port_free(port, record["attributes"]["Endpoint"]):
         raise InvalidParameter(f"Another program listens on port {port}.")
     record["attributes"]["Port"] = port
     for instance in instances:

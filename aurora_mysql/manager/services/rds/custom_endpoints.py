@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import secrets
 
-from aurora_mysql.cluster.instance.custom_endpoints import SETTINGS
 from aurora_mysql.cluster.state.config import connect_address
+from aurora_mysql.cluster.state.custom_endpoints import ENDPOINTS, INSTANCE_ADDRESSES
 from aurora_mysql.cluster.state.managed_settings import Settings
-from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.addresses import CUSTOM_HOSTS, ROUTING_HOST, format_address, is_port_free
-from aurora_mysql.manager.services.rds.engines import MYSQL, POSTGRESQL
+from aurora_mysql.manager.services.rds.addresses import (
+    CUSTOM_ENDPOINTS,
+    CUSTOM_HOSTS,
+    choose_custom_address,
+    get_routing_address,
+    release,
+)
+from aurora_mysql.manager.services.rds.engines import MYSQL, POSTGRESQL, get_mysql_port
 from aurora_mysql.manager.services.rds.names import (
     CLUSTER_RESOURCE,
     check_identifier,
@@ -28,8 +34,6 @@ from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
 
-#: By identifier, the members of DBClusterEndpoint that are not derived.
-TABLE = "rds.custom_endpoints"
 _KIND, _NAME = "cluster-endpoint", "DBClusterEndpointIdentifier"
 _RESOURCE = find_resources(_KIND, _NAME)
 _MEMBER_LISTS = ("StaticMembers", "ExcludedMembers")
@@ -46,11 +50,11 @@ _FILTERS = {
 
 
 def list_custom_endpoints(document: Document, cluster: str) -> list[Params]:
-    return [endpoint for endpoint in document[TABLE].values() if endpoint["DBClusterIdentifier"] == cluster]
+    return [endpoint for endpoint in document[CUSTOM_ENDPOINTS].values() if endpoint["DBClusterIdentifier"] == cluster]
 
 
 def _find_endpoint(call: Call, document: Document) -> Params:
-    endpoint: Params | None = document[TABLE].get(resolve_name(call.manager, _KIND, call.params[_NAME]))
+    endpoint: Params | None = document[CUSTOM_ENDPOINTS].get(resolve_name(call.manager, _KIND, call.params[_NAME]))
     if endpoint is None:
         raise ApiError("DBClusterEndpointNotFoundFault", f"DBClusterEndpoint {call.params[_NAME][:200]} not found.")
     return endpoint
@@ -78,20 +82,10 @@ def _apply_parameters(call: Call, document: Document, endpoint: Params) -> None:
             endpoint[member] = list(dict.fromkeys(instance["DBInstanceIdentifier"] for instance in instances))
 
 
-def _choose_address(document: Document, cluster: Params) -> str:
-    name, endpoint, port = cluster["DBClusterIdentifier"], cluster["Endpoint"], cluster["Port"]
-    taken = {item["Endpoint"] for item in list_custom_endpoints(document, name)}
-    if len(taken) >= len(CUSTOM_HOSTS):
-        raise ApiError("DBClusterEndpointQuotaExceededFault", f"A cluster has at most {len(taken)} custom endpoints.")
-    if endpoint.startswith("127."):
-        for address in (format_address(endpoint, host) for host in CUSTOM_HOSTS):
-            if address not in taken | {endpoint, cluster["ReaderEndpoint"]} and is_port_free(address, port):
-                return address
-    raise ApiError(
-        "InvalidDBClusterStateFault",
-        f"A custom endpoint needs a loopback address next to the cluster's, {endpoint}, on which port {port} is"
-        " free. A cluster that listens on all addresses, or on a public one, has none.",
-    )
+def _choose_address(manager: Manager, document: Document, cluster: Params, name: str) -> str:
+    if (count := len(list_custom_endpoints(document, cluster["DBClusterIdentifier"]))) >= len(CUSTOM_HOSTS):
+        raise ApiError("DBClusterEndpointQuotaExceededFault", f"A cluster has at most {count} custom endpoints.")
+    return choose_custom_address(manager, document, cluster, name)
 
 
 def _find_creation_resources(call: Call) -> list[str]:
@@ -104,13 +98,13 @@ async def create_endpoint(call: Call) -> Params:
     async with manager.store.change() as document:
         record = find_cluster(manager, document, call.params["DBClusterIdentifier"])
         require_status(record, "available", "creating")
-        if name in document[TABLE]:
+        if name in document[CUSTOM_ENDPOINTS]:
             raise ApiError("DBClusterEndpointAlreadyExistsFault", f"DBClusterEndpoint {name} already exists.")
-        endpoint = document[TABLE][name] = {
+        endpoint = document[CUSTOM_ENDPOINTS][name] = {
             _NAME: name,
             "DBClusterIdentifier": record["attributes"]["DBClusterIdentifier"],
             "DBClusterEndpointResourceIdentifier": f"cluster-endpoint-{secrets.token_hex(13).upper()}",
-            "Endpoint": _choose_address(document, record["attributes"]),
+            "Endpoint": _choose_address(manager, document, record["attributes"], name),
             "EndpointType": "CUSTOM",
             **{member: [] for member in _MEMBER_LISTS},
         }
@@ -136,7 +130,8 @@ async def delete_endpoint(call: Call) -> Params:
 
 
 def _remove_endpoint(manager: Manager, document: Document, endpoint: Params) -> None:
-    del document[TABLE][endpoint[_NAME]]
+    del document[CUSTOM_ENDPOINTS][endpoint[_NAME]]
+    release(document, _KIND, endpoint[_NAME], [endpoint["Endpoint"]])
     remove_tags(document, format_arn(manager, _KIND, endpoint[_NAME]))
 
 
@@ -144,7 +139,7 @@ def _list_endpoints(manager: Manager, cluster: ClusterRef) -> list[Params]:
     attributes = cluster.attributes
     hosts = {"WRITER": attributes["Endpoint"], "READER": attributes["ReaderEndpoint"]}
     if not cluster.is_home and attributes["Engine"] == MYSQL:
-        hosts["ROUTING"] = format_address(attributes["Endpoint"], ROUTING_HOST)
+        hosts["ROUTING"] = get_routing_address(attributes)
     elif cluster.is_home and manager.config.routing:
         hosts["ROUTING"] = connect_address(manager.config.routing_host)
     built_in = (
@@ -196,12 +191,24 @@ def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
         for endpoint in list_custom_endpoints(manager.document, cluster.identifier)
     }
     if cluster.attributes["Engine"] == POSTGRESQL:
-        for record in list_instances(manager.document, cluster.identifier):
-            name, endpoint = record["attributes"]["DBInstanceIdentifier"], record["attributes"]["Endpoint"]
-            address = {"host": endpoint["Address"], "port": endpoint["Port"]}
-            listeners[f"instance {name}"] = {**address, "type": "ANY", "static": [name], "excluded": []}
+        listeners |= _describe_instance_addresses(manager, cluster, cluster.attributes["Port"])
         listeners = {name: {**listener, "protocol": "postgresql"} for name, listener in listeners.items()}
     return listeners or None
+
+
+def _describe_instance_addresses(manager: Manager, cluster: ClusterRef, port: int) -> Params:
+    instances = (record["attributes"] for record in list_instances(manager.document, cluster.identifier))
+    hosts = {instance["DBInstanceIdentifier"]: instance["Endpoint"]["Address"] for instance in instances}
+    return {
+        f"instance {name}": {"host": host, "port": port, "type": "ANY", "static": [name], "excluded": []}
+        for name, host in hosts.items()
+    }
+
+
+def _derive_instance_addresses(manager: Manager, cluster: ClusterRef) -> Settings:
+    if "machines" not in manager.document[CLUSTERS][cluster.identifier]:
+        return None
+    return _describe_instance_addresses(manager, cluster, get_mysql_port(cluster.attributes))
 
 
 async def _add_addresses(manager: Manager, cluster: ClusterRef, view: Params) -> None:
@@ -220,9 +227,23 @@ def _remove_member(_manager: Manager, document: Document, record: hooks.Record) 
             endpoint[member] = [name for name in endpoint[member] if name != attributes["DBInstanceIdentifier"]]
 
 
-SERVICE.settings[SETTINGS] = _derive_listeners
+def _rename_cluster(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
+    for endpoint in list_custom_endpoints(document, old_name):
+        endpoint["DBClusterIdentifier"] = record["attributes"]["DBClusterIdentifier"]
+
+
+def _rename_member(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
+    """Add the new name. The old one is removed with the instance that has it."""
+    for endpoint in list_custom_endpoints(document, record["attributes"]["DBClusterIdentifier"]):
+        for members in (endpoint[member] for member in _MEMBER_LISTS if old_name in endpoint[member]):
+            members.append(record["attributes"]["DBInstanceIdentifier"])
+
+
+SERVICE.settings |= {ENDPOINTS: _derive_listeners, INSTANCE_ADDRESSES: _derive_instance_addresses}
+hooks.CLUSTER_RENAMES.append(_rename_cluster)
+hooks.INSTANCE_RENAMES.append(_rename_member)
 hooks.RESOURCE_KINDS[_KIND] = hooks.ResourceKind(
-    lambda document, name: name in document[TABLE], "DBClusterEndpointNotFoundFault"
+    lambda document, name: name in document[CUSTOM_ENDPOINTS], "DBClusterEndpointNotFoundFault"
 )
 hooks.CLUSTER_VIEWS.append(_add_addresses)
 hooks.CLUSTER_CLEANUPS.append(_remove_cluster_endpoints)

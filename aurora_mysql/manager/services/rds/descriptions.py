@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef, list_clusters
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef, list_clusters
 from aurora_mysql.manager.core.context import Manager, Params
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import list_tags
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.maintenance import describe_pending
 from aurora_mysql.manager.services.rds.observer import Observer, Status, find_writer, index_members, is_serving
 from aurora_mysql.manager.services.rds.records import list_instances
 
@@ -95,9 +96,11 @@ def derive_instance_status(cluster: hooks.Record, record: hooks.Record, status: 
 
 
 def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | None) -> Params:
-    record, instances = document[CLUSTERS][cluster.identifier], list_instances(document, cluster.identifier)
+    record = document[CLUSTERS][cluster.identifier]
+    instances = [instance for instance in list_instances(document, cluster.identifier) if "replaced_by" not in instance]
     names = [instance["attributes"]["DBInstanceIdentifier"] for instance in instances]
     writer = find_writer(status)
+    writer = document[INSTANCES].get(writer or "", {}).get("replaced_by", writer)
     if writer is None and not any(map(is_serving, index_members(status).values())):
         # As in Aurora, a cluster that is stopped or being created shows the instance that is meant to be its writer.
         writer = record["last_writer"] if record.get("last_writer") in names else next(iter(names), None)
@@ -111,7 +114,8 @@ def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | 
         for name, instance in zip(names, instances, strict=True)
     ]
     return {
-        **{name: value for name, value in cluster.attributes.items() if name != "MysqlPort"},
+        **{name: value for name, value in cluster.attributes.items() if name not in ("MysqlPort", "RoutingEndpoint")},
+        **({"PendingModifiedValues": describe_pending(record)} if "pending" in record else {}),
         "Status": derive_cluster_status(record, instances, status),
         "DBClusterMembers": members,
         "MultiAZ": len({instance["attributes"]["AvailabilityZone"] for instance in instances}) > 1,
@@ -135,7 +139,7 @@ def _describe_instance(document: Document, record: hooks.Record, status: Status 
         "DBSecurityGroups": [],
         "OptionGroupMemberships": [],
         "ReadReplicaDBInstanceIdentifiers": [],
-        "PendingModifiedValues": {},
+        "PendingModifiedValues": describe_pending(record),
         **attributes,
         "DBInstanceStatus": derive_instance_status(cluster, record, status),
         "TagList": list_tags(document, attributes["DBInstanceArn"]),

@@ -46,9 +46,3 @@ def get_family(engine: str, version: str) -> str:
 def get_mysql_port(cluster: Mapping[str, Any]) -> int:
     """Return the port at which all addresses of the cluster with these attributes serve MySQL's protocol."""
     return int(cluster.get("MysqlPort", cluster["Port"]))
-
-
-def has_port(cluster: Mapping[str, Any], endpoints: Mapping[str, Any]) -> bool:
-    """Return whether the `endpoints` in a supervisor's status have the cluster's `Port`."""
-    endpoint = endpoints.get("postgresql" if cluster["Engine"] == POSTGRESQL else "cluster") or ""
-    return endpoint.endswith(f":{cluster['Port']}")

@@ -25,8 +25,7 @@ from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.rds.new_cluster import list_zones
 from aurora_mysql.manager.services.rds.observer import Observer, Status, index_members
 from aurora_mysql.manager.services.rds.records import list_instances
-
-DAY_S = 86_400
+from aurora_mysql.manager.services.rds.time_windows import DAY_S
 
 
 async def sync_home(manager: Manager) -> None:

@@ -84,6 +84,11 @@ BEFORE_DELETE: list[Callable[[Manager, ClusterRef, Record], Awaitable[None]]] = 
 #: Run inside the change that removes the record.
 CLUSTER_CLEANUPS: list[Callable[[Manager, Document, Record], None]] = []
 INSTANCE_CLEANUPS: list[Callable[[Manager, Document, Record], None]] = []
+#: Run inside the change that renames a resource, with its new record and its old name.
+CLUSTER_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
+INSTANCE_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
+#: Each returns whether unfinished work reads the volume of the named cluster, which may have stopped.
+VOLUME_READERS: list[Callable[[Document, str], bool]] = []
 
 #: Awaited in each pass of a cluster's reconciler once the directory exists, with or without processes. A pass follows
 #: every change of the state, so a step must return at once if it has nothing to do.

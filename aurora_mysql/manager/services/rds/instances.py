@@ -17,7 +17,14 @@ from aurora_mysql.manager.services.rds.descriptions import apply_filters, descri
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.lifecycle import add_instance_record, request_restart
-from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, INSTANCE_RESOURCE, check_identifier
+from aurora_mysql.manager.services.rds.maintenance import split_changes
+from aurora_mysql.manager.services.rds.names import (
+    CLUSTER_RESOURCE,
+    INSTANCE_RESOURCE,
+    check_identifier,
+    find_resources,
+)
+from aurora_mysql.manager.services.rds.renames import rename_instance
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
@@ -27,7 +34,7 @@ MAX_INSTANCES, MAX_INSTANCES_PER_CLUSTER = 64, MAX_READERS + 1
 _MAX_NAME_CHARS = 60
 #: A cluster's run/ and log/ have other files with these names.
 _RESERVED_NAMES = ("supervisor", "config")
-_INVALID_STATE = "InvalidDBInstanceStateFault"
+_INVALID_STATE, _NEW_NAME = "InvalidDBInstanceStateFault", "NewDBInstanceIdentifier"
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
     "db-instance-id": "DBInstanceIdentifier",
@@ -68,6 +75,7 @@ async def describe_db_instances(call: Call) -> Params:
     await sync_home(call.manager)
     document, params = call.manager.document, call.params
     found = [_find(call, document)[0]] if params.get("DBInstanceIdentifier") else list(document[INSTANCES].values())
+    found = [record for record in found if "replaced_by" not in record]
     key = by_members("InstanceCreateTime", "DBInstanceIdentifier")
     page = paginate(params, "DBInstances", apply_filters(params, found, _FILTERS), lambda one: key(one["attributes"]))
     return page | {"DBInstances": await describe_instances(call.manager, document, page["DBInstances"])}
@@ -80,9 +88,7 @@ async def describe_db_instances(call: Call) -> Params:
 )
 async def create_db_instance(call: Call) -> Params:
     manager, params = call.manager, call.params
-    name = check_identifier(params["DBInstanceIdentifier"], "DBInstanceIdentifier", _MAX_NAME_CHARS)
-    if name in _RESERVED_NAMES:
-        raise InvalidParameter(f"The DBInstanceIdentifier {name} is reserved.")
+    name = _check_name(params, "DBInstanceIdentifier")
     if not params.get("DBClusterIdentifier"):
         raise InvalidParameter("An Aurora instance needs a DBClusterIdentifier.")
     await sync_home(manager)
@@ -100,8 +106,7 @@ async def create_db_instance(call: Call) -> Params:
         apply_instance_parameters(attributes, params)
         attributes["AvailabilityZone"] = params.get("AvailabilityZone") or attributes["AvailabilityZone"]
         if not cluster["is_home"]:  # the home cluster's supervisor chooses the address
-            taken = {sibling["attributes"]["Endpoint"]["Address"] for sibling in siblings}
-            address = choose_instance_address(shared["Endpoint"], taken)
+            address = choose_instance_address(manager, document, shared, name)
             attributes["Endpoint"] = {"Address": address, "Port": shared["Port"]}
         add_initial_tags(call, document, attributes["DBInstanceArn"], params)
         for check in hooks.INSTANCE_CHECKS:
@@ -109,37 +114,67 @@ async def create_db_instance(call: Call) -> Params:
     return await _respond(call, document, record)
 
 
+def _check_name(params: Params, parameter: str) -> str:
+    name = check_identifier(params[parameter], parameter, _MAX_NAME_CHARS)
+    if name in _RESERVED_NAMES:
+        raise InvalidParameter(f"The {parameter} {name} is reserved.")
+    return name
+
+
 def _check_room(document: Document, name: str, siblings: int) -> None:
     if name in map(str.lower, document[INSTANCES]):
-        raise ApiError("DBInstanceAlreadyExistsFault", f"DBInstance {name} already exists.")
+        state = "is still being renamed" if "replaced_by" in document[INSTANCES].get(name, ()) else "already exists"
+        raise ApiError("DBInstanceAlreadyExistsFault", f"DBInstance {name} {state}.")
     if siblings >= MAX_INSTANCES_PER_CLUSTER or len(document[INSTANCES]) >= MAX_INSTANCES:
         message = f"A cluster has at most {MAX_INSTANCES_PER_CLUSTER} instances, and a manager {MAX_INSTANCES}."
         raise ApiError("InstanceQuotaExceededFault", message)
 
 
-@SERVICE.action("ModifyDBInstance", f"{INSTANCE_PARAMETERS} ApplyImmediately", INSTANCE_RESOURCE)
+@SERVICE.action(
+    "ModifyDBInstance",
+    f"{INSTANCE_PARAMETERS} ApplyImmediately {_NEW_NAME}",
+    find_resources("db", "DBInstanceIdentifier", _NEW_NAME),
+)
 async def modify_db_instance(call: Call) -> Params:
-    params = call.params
     await sync_home(call.manager)
     async with call.manager.store.change() as document:
         record, cluster = _find(call, document)
         records.require_status(cluster, "available", "creating", "starting")
         _refuse_status(record, "deleting")
-        attributes, before = record["attributes"], dict(record["attributes"])
-        apply_instance_parameters(attributes, params)
-        old_class = attributes["DBInstanceClass"]
-        attributes["DBInstanceClass"] = new_class = params.get("DBInstanceClass", old_class)
-        check_class(new_class, cluster["attributes"])
-        if compute_resources(new_class, cluster["attributes"]) != compute_resources(old_class, cluster["attributes"]):
-            request_restart(record, "modifying", may_fail_over=True)
-        if attributes["PromotionTier"] != before["PromotionTier"] and attributes["DBInstanceStatus"] == "available":
-            attributes["DBInstanceStatus"] = "modifying"
-        for check in hooks.INSTANCE_CHECKS:
-            check(hooks.Change(call, document, record, params))
-        if changed := sorted(key for key in attributes if before.get(key) != attributes[key] and "Status" not in key):
-            name, message = attributes["DBInstanceIdentifier"], f"Modified {', '.join(changed)}"
-            record_event(document, "db-instance", name, ["configuration change"], message)
+        if "DBInstanceClass" in call.params:
+            check_class(call.params["DBInstanceClass"], cluster["attributes"])
+        params = split_changes(document, record, call.params)
+        _apply_changes(call, document, record, cluster, params)
+        if _NEW_NAME in params:
+            _refuse_status(record, "creating", "renaming")
+            record = rename_instance(call.manager, document, record, _check_new_name(document, cluster, params))
+        elif _NEW_NAME in call.params and _NEW_NAME in record.get("pending", ()):
+            _check_new_name(document, cluster, call.params)
     return await _respond(call, document, record)
+
+
+def _apply_changes(call: Call, document: Document, record: hooks.Record, cluster: hooks.Record, params: Params) -> None:
+    attributes, before = record["attributes"], dict(record["attributes"])
+    apply_instance_parameters(attributes, params)
+    old_class = attributes["DBInstanceClass"]
+    attributes["DBInstanceClass"] = new_class = params.get("DBInstanceClass", old_class)
+    if compute_resources(new_class, cluster["attributes"]) != compute_resources(old_class, cluster["attributes"]):
+        request_restart(record, "modifying", may_fail_over=True)
+    if attributes["PromotionTier"] != before["PromotionTier"] and attributes["DBInstanceStatus"] == "available":
+        attributes["DBInstanceStatus"] = "modifying"
+    for check in hooks.INSTANCE_CHECKS:
+        check(hooks.Change(call, document, record, params))
+    if changed := sorted(key for key in attributes if before.get(key) != attributes[key] and "Status" not in key):
+        name, message = attributes["DBInstanceIdentifier"], f"Modified {', '.join(changed)}"
+        record_event(document, "db-instance", name, ["configuration change"], message)
+
+
+def _check_new_name(document: Document, cluster: hooks.Record, params: Params) -> str:
+    if cluster["is_home"]:
+        raise InvalidParameter("The instances of the cluster that `aurora-mysql start` runs can't be renamed.")
+    name = _check_name(params, _NEW_NAME)
+    _check_room(document, name, len(records.list_instances(document, cluster["attributes"]["DBClusterIdentifier"])))
+    return name
 
 
 @SERVICE.action("RebootDBInstance", "DBInstanceIdentifier", INSTANCE_RESOURCE)
@@ -148,7 +183,7 @@ async def reboot_db_instance(call: Call) -> Params:
     async with call.manager.store.change() as document:
         record, cluster = _find(call, document)
         records.require_status(cluster, "available")
-        _refuse_status(record, "creating", "modifying", "rebooting", "deleting")
+        _refuse_status(record, "creating", "modifying", "rebooting", "renaming", "deleting")
         request_restart(record, "rebooting", may_fail_over=False)
         for check in hooks.REBOOT_CHECKS:
             check(hooks.Change(call, document, record, call.params))

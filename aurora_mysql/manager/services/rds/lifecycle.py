@@ -10,6 +10,7 @@ from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.addresses import release, release_cluster
 from aurora_mysql.manager.services.rds.attributes import build_instance_defaults
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import format_arn
@@ -48,13 +49,17 @@ def remove_instance_record(manager: Manager, document: Document, name: str) -> N
     remove_tags(document, record["attributes"]["DBInstanceArn"])
     for clean_up in hooks.INSTANCE_CLEANUPS:
         clean_up(manager, document, record)
-    record_event(document, "db-instance", name, ["deletion"], "DB instance deleted")
+    if "Endpoint" in record["attributes"]:
+        release(document, "db", name, [record["attributes"]["Endpoint"]["Address"]])
+    if "replaced_by" not in record:
+        record_event(document, "db-instance", name, ["deletion"], "DB instance deleted")
 
 
 def remove_cluster_record(manager: Manager, document: Document, name: str) -> None:
     for instance in list_instances(document, name):
         remove_instance_record(manager, document, instance["attributes"]["DBInstanceIdentifier"])
     record = document[CLUSTERS].pop(name)
+    release_cluster(document, record["attributes"])
     remove_tags(document, record["attributes"]["DBClusterArn"])
     for clean_up in hooks.CLUSTER_CLEANUPS:
         clean_up(manager, document, record)

@@ -11,7 +11,7 @@ from aurora_mysql.manager.core.context import Call, Manager, Params
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.addresses import READER_HOST, choose_endpoint, choose_other_port, format_address
+from aurora_mysql.manager.services.rds.addresses import choose_cluster_addresses, choose_other_port, choose_port
 from aurora_mysql.manager.services.rds.attributes import (
     CLUSTER_PARAMETERS,
     apply_cluster_parameters,
@@ -24,6 +24,7 @@ from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.keys import format_default_key_id
 from aurora_mysql.manager.services.rds.names import check_identifier, format_arn
 from aurora_mysql.manager.services.rds.records import set_master_password
+from aurora_mysql.manager.services.rds.subnet_groups import is_open_group
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 MAX_CLUSTERS = 40
@@ -51,18 +52,17 @@ def add_cluster(call: Call, document: Document, params: Params, source: dict[str
     check_values(params)
     attributes = build_cluster_defaults(engine := params.get("Engine", MYSQL), params.get("EngineVersion", ""))
     apply_cluster_parameters(attributes, params)
-    taken = {record["attributes"]["Endpoint"] for record in document[CLUSTERS].values()}
-    endpoint, port = choose_endpoint(taken, params.get("Port"), DEFAULT_PORTS[engine])
+    port = choose_port(params.get("Port"), DEFAULT_PORTS[engine])
     if engine == POSTGRESQL:
-        attributes["MysqlPort"] = choose_other_port(endpoint, DEFAULT_PORTS[MYSQL], port)
+        attributes["MysqlPort"] = choose_other_port(DEFAULT_PORTS[MYSQL], port)
+    opens = is_open_group(manager, document, attributes["DBSubnetGroup"])
+    attributes |= choose_cluster_addresses(manager, document, name, port, opens=opens)
     attributes |= {
         "DBClusterIdentifier": name,
         "DBClusterArn": format_arn(manager, "cluster", name),
         "DbClusterResourceId": generate_id("cluster-", 26),
         "Status": "creating",
         "ClusterCreateTime": time.time(),
-        "Endpoint": endpoint,
-        "ReaderEndpoint": format_address(endpoint, READER_HOST),
         "Port": port,
         "AvailabilityZones": params.get("AvailabilityZones") or list_zones(manager),
         "MasterUsername": params["MasterUsername"],

@@ -103,5 +103,5 @@ async def describe_global_clusters(call: Call) -> Params:
 
 @SERVICE.action("DescribePendingMaintenanceActions", "ResourceIdentifier Filters MaxRecords Marker")
 async def describe_pending_maintenance_actions(_: Call) -> Params:
-    """Return no action, because every change is applied at once."""
+    """Return no action, because the manager schedules no updates of its own."""
     return {"PendingMaintenanceActions": []}

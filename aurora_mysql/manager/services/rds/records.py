@@ -2,7 +2,9 @@
 
 A cluster's `attributes["Status"]` is creating, available, stopping, stopped, starting, deleting or failed. Its
 `operations` are the queued work that needs a writer. An instance's `attributes["DBInstanceStatus"]` is creating,
-available, modifying, rebooting or deleting. Descriptions combine these with what the processes report.
+available, modifying, rebooting, renaming or deleting. Descriptions combine these with what the processes report.
+
+While an instance is being renamed, a second record has its old name and `replaced_by`. Requests don't see that record.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from __future__ import annotations
 import uuid
 from typing import Any
 
-from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
@@ -29,12 +31,17 @@ def find_cluster(manager: Manager, document: Document, text: str) -> Record:
     return record
 
 
+def find_by_resource_id(manager: Manager, resource_id: str) -> ClusterRef | None:
+    """Return the cluster with this id, which a rename doesn't change."""
+    return next((cluster for cluster in manager.clusters.values() if cluster.resource_id == resource_id), None)
+
+
 def find_instance(manager: Manager, document: Document, text: str) -> Record:
     """Return the record of the instance with this identifier or ARN. Raises DBInstanceNotFoundFault."""
     name = resolve_name(manager, "db", text)
     # The ids in the home cluster's configuration may have capitals.
     record: Record | None = next((record for key, record in document[INSTANCES].items() if key.lower() == name), None)
-    if record is None:
+    if record is None or "replaced_by" in record:
         raise ApiError("DBInstanceNotFoundFault", f"DBInstance {text[:200]} not found.", status=404)
     return record
 

@@ -10,16 +10,18 @@ from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
-from aurora_mysql.manager.services.ec2.groups import list_attached_ids, list_groups
-from aurora_mysql.manager.services.ec2.vpc import get_vpc_id, list_subnets
+from aurora_mysql.manager.services.ec2.groups import find_group, list_attached_ids, list_groups
+from aurora_mysql.manager.services.ec2.vpc import DEFAULT_VPC, OPEN_VPC, get_vpc_id, list_subnet_zones, list_subnets
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.addresses import is_open
 from aurora_mysql.manager.services.rds.names import find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
 
 MAX_SUBNET_GROUPS, MAX_TEXT_CHARS, MAX_SECURITY_GROUPS_PER_CLUSTER = 50, 255, 16
-#: By name, each group's `description` and `subnets`. The default group, which has every subnet, is not stored.
+#: By name, each group's `description`, `subnets` and `vpc`. The default group, which has the default VPC's
+#: subnets, is not stored.
 _TABLE = "rds.subnet_groups"
 _DEFAULT, _KIND = "default", "subgrp"
 _RESOURCE = find_resources(_KIND, "DBSubnetGroupName")
@@ -36,14 +38,24 @@ def _find_name(manager: Manager, document: Document, text: str) -> str:
     return name
 
 
+def _get_vpc(document: Document, name: str) -> str:
+    return str(document[_TABLE].get(name, {}).get("vpc", DEFAULT_VPC))
+
+
+def is_open_group(manager: Manager, document: Document, text: str) -> bool:
+    """Return whether the clusters of a subnet group get addresses that other machines can reach."""
+    return _get_vpc(document, resolve_name(manager, _KIND, text)) == OPEN_VPC
+
+
 def _describe(manager: Manager, document: Document, name: str) -> Params:
-    zones = {subnet["SubnetId"]: subnet["AvailabilityZone"] for subnet in list_subnets(manager)}
+    vpc = _get_vpc(document, name)
+    zones = {subnet: zone["ZoneName"] for subnet, zone in list_subnet_zones(manager, vpc).items()}
     record = {"description": _DEFAULT, "subnets": zones} if name == _DEFAULT else document[_TABLE][name]
     return {
         "DBSubnetGroupName": name,
         "DBSubnetGroupDescription": record["description"],
         "DBSubnetGroupArn": format_arn(manager, _KIND, name),
-        "VpcId": get_vpc_id(manager),
+        "VpcId": get_vpc_id(manager, vpc),
         "SubnetGroupStatus": "Complete",
         "SupportedNetworkTypes": ["IPV4"],
         "Subnets": [
@@ -62,7 +74,10 @@ def _build_record(call: Call, description: str) -> Params:
         raise ApiError("InvalidSubnet", f"The subnet {min(unknown)[:100]} does not exist. DescribeSubnets lists them.")
     if len(subnets) < 2:
         raise ApiError("DBSubnetGroupDoesNotCoverEnoughAZs", "A subnet group needs subnets in at least two zones.")
-    return {"description": description, "subnets": subnets}
+    for vpc in (DEFAULT_VPC, OPEN_VPC):
+        if list_subnet_zones(call.manager, vpc).keys() >= set(subnets):
+            return {"description": description, "subnets": subnets, "vpc": vpc}
+    raise ApiError("InvalidSubnet", "The subnets of a group must be in one VPC. List them with the filter vpc-id.")
 
 
 @SERVICE.action("CreateDBSubnetGroup", f"{_MEMBERS} Tags", _RESOURCE)
@@ -102,7 +117,10 @@ def _find_changeable_name(call: Call, document: Document) -> str:
 async def modify_subnet_group(call: Call) -> Params:
     async with call.manager.store.change() as document:
         name = _find_changeable_name(call, document)
-        document[_TABLE][name] = _build_record(call, document[_TABLE][name]["description"])
+        record = _build_record(call, document[_TABLE][name]["description"])
+        if record["vpc"] != _get_vpc(document, name):
+            raise ApiError("InvalidSubnet", "A subnet group can't move to another VPC.")
+        document[_TABLE][name] = record
     return {"DBSubnetGroup": _describe(call.manager, document, name)}
 
 
@@ -122,6 +140,9 @@ def _check_cluster(change: hooks.Change) -> None:
     attributes = change.attributes
     change.authorize_group(_KIND, "DBSubnetGroupName", attributes["DBSubnetGroup"])
     attributes["DBSubnetGroup"] = _find_name(change.call.manager, change.document, attributes["DBSubnetGroup"])
+    if is_open(attributes) and not attributes["VpcSecurityGroups"]:  # without a group, it would accept every client
+        default = find_group(change.document, {"GroupName": _DEFAULT})["GroupId"]
+        attributes["VpcSecurityGroups"] = [{"VpcSecurityGroupId": default, "Status": "active"}]
     group_ids = set(list_attached_ids(attributes))
     if unknown := group_ids - list_groups(change.document).keys():
         raise InvalidParameter(f"Invalid security group: {min(unknown)[:100]} does not exist.")

@@ -75,14 +75,18 @@ def _create_secret(change: hooks.Change) -> None:
         change.call.manager,
         change.document,
         f"rds!cluster-{uuid.uuid4()}",
-        Description=f"The master user of the cluster {cluster_arn}",
         OwningService="rds",
         **key,
     )
     arn = secret["attributes"]["ARN"]
-    add_tags(change.document, arn, [{"Key": "aws:rds:primaryDBClusterArn", "Value": cluster_arn}])
+    _name_owner(change.document, secret, cluster_arn)
     change.attributes["MasterUserSecret"] = {"SecretArn": arn, "SecretStatus": "active", **key}
     _set_new_password(change, secret, CURRENT)
+
+
+def _name_owner(document: Document, secret: Secret, cluster_arn: str) -> None:
+    secret["attributes"]["Description"] = f"The master user of the cluster {cluster_arn}"
+    add_tags(document, secret["attributes"]["ARN"], [{"Key": "aws:rds:primaryDBClusterArn", "Value": cluster_arn}])
 
 
 def _set_new_password(change: hooks.Change, secret: Secret, stage: str) -> str:
@@ -125,6 +129,12 @@ def _remove_secret(manager: Manager, document: Document, record: hooks.Record) -
     record["attributes"].pop("MasterUserSecret", None)
 
 
+def _follow_rename(manager: Manager, document: Document, record: hooks.Record, _old_name: str) -> None:
+    if (secret := _find_managed_secret(manager, document, record)) is not None:
+        _name_owner(document, secret, record["attributes"]["DBClusterArn"])
+
+
+hooks.CLUSTER_RENAMES.append(_follow_rename)
 hooks.CLUSTER_CHECKS.append(_check_cluster)
 hooks.CLUSTER_CLEANUPS.append(_remove_secret)
 hooks.OPERATIONS[_FINISH_ROTATION] = _finish_rotation

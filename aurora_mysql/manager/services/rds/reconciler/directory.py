@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import logging
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
@@ -12,16 +13,20 @@ from typing import Any
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
 from aurora_mysql.cluster.state.config import SECTIONS, ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import DataDir, write_atomically
+from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.services.rds.addresses import ROUTING_HOST, format_address
+from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
 from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port
-from aurora_mysql.manager.services.rds.home import DAY_S
 from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.services.rds.time_windows import DAY_S
+from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume
 
-#: The manager's clusters take these sections from the manager's own configuration.
-_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup")
+log = logging.getLogger(__name__)
+
+#: The manager's clusters take these sections from the manager's own configuration. Open ones take [tls] too.
+_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup", "s3")
 #: The first would give all clusters the same files. The API sets the others for each cluster.
 _NOT_INHERITED = ("secure_file_dir", "backup_retention_s", "backtrack_window_s")
 
@@ -92,6 +97,10 @@ def forget_member(directory: DataDir, name: str) -> None:
 def remove(directory: DataDir) -> None:
     """Remove a stopped cluster's directory. cluster.json goes first, so that leftovers never look like a cluster."""
     directory.state_path.unlink(missing_ok=True)
+    try:
+        Origin(directory.root / "volume").end()
+    except (AuroraError, OSError, ValueError) as error:
+        log.warning("the source's bucket keeps its snapshot origin-of-... for %s: %s", directory.root.name, error)
     _remove_tree(directory.root)
 
 
@@ -100,10 +109,13 @@ def _remove_tree(path: Path) -> None:
         shutil.rmtree(path)
 
 
-def read_port(cluster: ClusterRef) -> int:
-    """Return the `Port` with which the cluster was last started on this machine, or 0."""
+def is_outdated(cluster: ClusterRef) -> bool:
+    """Return whether the cluster was last started on this machine with another name or `Port`."""
+    if cluster.is_home or not cluster.directory.exists():
+        return False
     state = cluster.directory.load()
-    return state.postgresql_port if cluster.attributes["Engine"] == POSTGRESQL else state.port
+    port = state.postgresql_port if cluster.attributes["Engine"] == POSTGRESQL else state.port
+    return state.name != cluster.identifier or port not in (0, cluster.attributes["Port"])
 
 
 def _set_ports(cluster: ClusterRef, specs: Sequence[InstanceSpec]) -> list[InstanceSpec]:
@@ -127,7 +139,7 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
             "port": port,
             "reader_host": attributes["ReaderEndpoint"],
             "reader_port": port,
-            "routing_host": format_address(host, ROUTING_HOST),
+            "routing_host": get_routing_address(attributes),
             "routing_port": port,
         },
         "admin": {"user": attributes["MasterUsername"]},
@@ -139,7 +151,9 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     }
     if attributes["Engine"] == POSTGRESQL:
         sections["endpoints"] |= dict.fromkeys(("postgresql_port", "postgresql_reader_port"), attributes["Port"])
-    for section in _INHERITED_SECTIONS:
+    if inherited.cluster_backups and inherited.chunk_store_key:
+        sections["chunk_store"] = {"key": inherited.chunk_store_key}
+    for section in (*_INHERITED_SECTIONS, *(["tls"] if is_open(attributes) else [])):
         fields = SECTIONS[section].items()
         given = inherited.said.difference(_NOT_INHERITED)
         values = {key: getattr(inherited, field) for key, field in fields if field in given}

@@ -11,10 +11,11 @@ import time
 from typing import Any
 
 from aurora_mysql.cluster.commands.background import DETACHED_VARIABLE
+from aurora_mysql.cluster.fleet.sidecars import STORAGE
 from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, process_start_time
-from aurora_mysql.cluster.supervisor.shutdown import stop_cluster
+from aurora_mysql.cluster.supervisor.shutdown import list_processes, stop_cluster
 from aurora_mysql.manager.services.rds.reconciler.directory import find_config_path
 from aurora_mysql.util.subprocesses import module_command
 
@@ -26,6 +27,11 @@ _MAX_ERROR_BYTES = 1 << 16
 _CRASH_LOOP_INTERVAL_S = 5.0
 
 
+def is_running(directory: DataDir) -> bool:
+    """Return True if the cluster has a process other than its storage service, which may run alone for a backup."""
+    return bool(set(list_processes(directory)) - {STORAGE})
+
+
 async def stop_processes(directory: DataDir, timeout_s: float) -> None:
     """Return once a cluster's processes have exited. Raises ControlError, after killing them, if they take too long."""
     instances = [spec.id for spec in directory.load().members] if directory.exists() else []
@@ -35,18 +41,18 @@ async def stop_processes(directory: DataDir, timeout_s: float) -> None:
         await stop_cluster(directory, timeout_s)
         # A process removes its file in run/ some time before it exits.
         deadline_s = time.monotonic() + timeout_s
-        while any(map(_is_running, running)):
+        while any(map(_is_alive, running)):
             if time.monotonic() > deadline_s:
                 raise ControlError(f"a process did not exit within {timeout_s:g} s")
             await asyncio.sleep(_POLL_S)
     except ControlError:
-        for process_info in filter(_is_running, running):  # committed data survives this, as it does a crash
+        for process_info in filter(_is_alive, running):  # committed data survives this, as it does a crash
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process_info["pid"], signal.SIGKILL)
         raise
 
 
-def _is_running(process_info: dict[str, Any]) -> bool:
+def _is_alive(process_info: dict[str, Any]) -> bool:
     return bool(process_start_time(process_info["pid"]) == process_info["start_time"])
 
 

@@ -7,7 +7,6 @@ import logging
 import time
 from dataclasses import dataclass
 
-from aurora_mysql.cluster.supervisor.shutdown import has_processes
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
@@ -16,12 +15,14 @@ from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import commit_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.observer import Observer
-from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher
+from aurora_mysql.manager.services.rds.reconciler.directory import is_outdated
+from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running
 from aurora_mysql.manager.services.rds.reconciler.machines import plan as machine_plan
 from aurora_mysql.manager.services.rds.reconciler.machines.steps import MachineStepRunner, view_home
 from aurora_mysql.manager.services.rds.reconciler.plan import Observation, Step, is_settled, plan_steps
 from aurora_mysql.manager.services.rds.reconciler.steps import StepRunner
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
+from aurora_mysql.manager.services.rds.renames import NameLocks
 
 log = logging.getLogger(__name__)
 
@@ -49,11 +50,15 @@ class ClusterReconciler:
 
     async def run(self) -> None:
         """Return when the cluster has been deleted."""
-        manager = self._manager
-        while (cluster := manager.clusters.get(self._identifier)) and cluster.resource_id == self._resource_id:
-            revision = manager.store.revision
+        manager, locks = self._manager, self._manager.get_component(NameLocks).locks
+        while True:
             try:
-                await manager.store.wait_for_change(revision, await self._run_pass(cluster))
+                async with locks[self._resource_id]:
+                    if (cluster := find_by_resource_id(manager, self._resource_id)) is None:
+                        break
+                    revision, self._identifier = manager.store.revision, cluster.identifier
+                    delay_s = await self._run_pass(cluster)
+                await manager.store.wait_for_change(revision, delay_s)
             except (AuroraError, OSError) as error:
                 log.warning("cluster %s: %s", self._identifier, error)
                 await asyncio.sleep(_IDLE_INTERVAL_S)
@@ -61,6 +66,7 @@ class ClusterReconciler:
                 log.exception("the reconciler of cluster %s failed, and continues", self._identifier)
                 await asyncio.sleep(_IDLE_INTERVAL_S)
         manager.get_component(Observer).forget(self._resource_id)
+        del locks[self._resource_id]
 
     async def _run_pass(self, cluster: ClusterRef) -> float:
         """Run at most one step. Return the time to wait before the next pass."""
@@ -93,9 +99,12 @@ class ClusterReconciler:
 
     async def _observe(self, cluster: ClusterRef) -> Observation:
         self._launcher.reap()
+        is_stale = is_outdated(cluster)
         if cluster.directory.find_process("supervisor") is None:
-            return Observation(has_processes=not cluster.is_home and has_processes(cluster.directory))
-        return Observation(True, True, await self._manager.get_component(Observer).fetch(cluster))
+            return Observation(
+                has_processes=not cluster.is_home and is_running(cluster.directory), is_outdated=is_stale
+            )
+        return Observation(True, True, await self._manager.get_component(Observer).fetch(cluster), is_stale)
 
     async def _note_failure(self, step: Step, error: Exception) -> None:
         now_s = time.monotonic()

@@ -15,6 +15,8 @@ from aurora_mysql.manager.services.rds.reconciler.directory import create_empty
 
 #: For requests that wait until an instance has drained, exited or been promoted.
 REQUEST_TIMEOUT_S = 120.0
+#: Asks a machine whether its part of the cluster with a resource id `is_running` and `is_outdated`.
+DESCRIBE_PART = "describe_part"
 _CATCH_UP_TIMEOUT_S, _POLL_S = 2.0, 0.02
 
 
@@ -63,9 +65,12 @@ async def _fail_over(_: Manager, cluster: ClusterRef, arguments: dict[str, Any])
         raise hooks.OperationError(f"The failover failed: {error}") from None
 
 
-async def _await_restart(_: Manager, cluster: ClusterRef, __: dict[str, Any]) -> None:
-    """Succeed once the cluster accepts connections at its new port."""
+async def _await_restart(manager: Manager, cluster: ClusterRef, _: dict[str, Any]) -> None:
+    """Succeed once the cluster accepts connections at its new address, and no reachable machine at the old one."""
     await check_listening(cluster.attributes["Endpoint"], cluster.attributes["Port"])
+    parts = [] if manager.ask_machines is None else await manager.ask_machines(DESCRIBE_PART, cluster.resource_id)
+    if any(part["is_outdated"] for part in parts):
+        raise ControlError("another machine has yet to restart its part of the cluster")
 
 
 async def check_listening(host: str, port: int) -> None:

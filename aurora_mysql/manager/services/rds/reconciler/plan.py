@@ -6,7 +6,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from aurora_mysql.manager.services.rds.engines import has_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.observer import (
     Status,
@@ -52,11 +51,15 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """The observed state of a cluster's processes. `status` is None unless the supervisor has answered."""
+    """The observed state of a cluster's processes. `status` is None unless the supervisor has answered.
+
+    `is_outdated` is True if they were started with another name or port than the cluster has now.
+    """
 
     has_processes: bool = False
     has_supervisor: bool = False
     status: Status | None = None
+    is_outdated: bool = False
 
 
 def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation) -> Iterator[Step]:
@@ -70,7 +73,7 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation) 
     elif status in ("available", "starting") and len(deleting) < len(instances):
         if not seen.has_supervisor:
             yield Step(Kind.START_PROCESSES)
-        elif seen.status and not has_port(cluster["attributes"], seen.status["endpoints"]):
+        elif seen.is_outdated:
             yield Step(Kind.STOP_PROCESSES)
         else:
             yield from plan_running(cluster, instances, seen.status)
@@ -104,9 +107,14 @@ def plan_running(cluster: Record, instances: Sequence[Record], status: Status | 
         yield Step(Kind.RUN_OPERATION)
     deleting = [_name(record) for record in instances if _status(record) == "deleting"]
     successors = set(list_serving_readers(status)) - set(deleting)
+    kept = {_name(record) for record in instances} - set(deleting)
+    new_names = {_name(record): record["replaced_by"] for record in instances if record.get("replaced_by") in kept}
     for name in deleting:
         if name not in members:
             yield Step(Kind.FORGET_INSTANCE, name)
+        elif name in new_names:
+            if is_serving(members.get(new_names[name])):
+                yield Step(Kind.FAIL_OVER if name == writer else Kind.REMOVE_INSTANCE, name)
         elif len(members) > 1 and (name != writer or (successors and not members.keys() & set(deleting) - {name})):
             yield Step(Kind.REMOVE_INSTANCE, name)  # the writer goes last, so that it fails over only once
     is_initialized = not any(op["kind"] in (SET_PASSWORD, CREATE_DATABASE) for op in cluster["operations"])
@@ -114,7 +122,8 @@ def plan_running(cluster: Record, instances: Sequence[Record], status: Status | 
         if _status(record) == "deleting":
             continue
         if _name(record) in members:
-            yield from _plan_instance(record, instances, status, is_usable=has_writer and is_initialized)
+            is_usable = has_writer and is_initialized and _name(record) not in new_names.values()
+            yield from _plan_instance(record, instances, status, is_usable=is_usable)
         # Waiting for a writer makes the first instance the writer. The command line may remove the home cluster's.
         elif (has_writer or deleting) and (not cluster["is_home"] or _status(record) == "creating"):
             yield Step(Kind.ADD_INSTANCE, _name(record))

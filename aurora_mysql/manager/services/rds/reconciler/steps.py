@@ -11,10 +11,11 @@ from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.addresses import ROUTING_HOST, format_address
+from aurora_mysql.manager.services.rds.addresses import get_routing_address
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import sync_home
@@ -30,6 +31,7 @@ from aurora_mysql.manager.services.rds.records import list_instances
 _INSTANCE_EVENTS = {
     "creating": ("creation", "DB instance created"),
     "rebooting": ("availability", "DB instance restarted"),
+    "renaming": ("notification", "DB instance renamed"),
     "modifying": ("configuration change", "Finished applying modification to DB instance"),
 }
 
@@ -55,7 +57,7 @@ class StepRunner:
                 Kind.SET_TIER: self._set_tier,
                 Kind.NOTE_PID: self._note_pid,
                 Kind.REBOOT: lambda name: self._request("instance_reboot", id=name),
-                Kind.FAIL_OVER: lambda _: self._request("failover", target=None),
+                Kind.FAIL_OVER: self._fail_over,
                 Kind.MARK_AVAILABLE: self._mark_available,
             }[step.kind](step.instance)
         else:
@@ -90,33 +92,39 @@ class StepRunner:
     # -- clusters -----------------------------------------------------------------------------------------------
 
     async def _create_directory(self) -> None:
-        cluster, source = self.cluster, self._record["source"]
-        await asyncio.to_thread(directory.remove, cluster.directory)
         try:
-            await hooks.SOURCES[source["kind"]](self.manager, cluster, source)
-        except NoResponseError:
+            await self._write_directory()
+        except (NoResponseError, ApiError):
             raise
         except (AuroraError, OSError) as error:
-            await asyncio.to_thread(directory.remove, cluster.directory)
+            await asyncio.to_thread(directory.remove, self.cluster.directory)
             await self._advance("creating", "failed", "failure", f"The DB cluster can't be created: {error}")
-            return
+        else:
+            await self._advance("creating", "available", "creation", "DB cluster created")
+
+    async def _write_directory(self) -> None:
+        cluster, source = self.cluster, self._record["source"]
+        await asyncio.to_thread(directory.remove, cluster.directory)
+        await hooks.SOURCES[source["kind"]](self.manager, cluster, source)
         await asyncio.to_thread(directory.configure, cluster, (), self.manager.config)
-        await self._advance("creating", "available", "creation", "DB cluster created")
 
     async def _delete_cluster(self) -> None:
         cluster = self.cluster
-        if cluster.directory.exists():
-            for prepare in hooks.BEFORE_DELETE:
-                await prepare(self.manager, cluster, self._record)
+        await self._prepare_deletion()
         await asyncio.to_thread(directory.remove, cluster.directory)
         async with self.manager.store.change() as document:
             remove_cluster_record(self.manager, document, cluster.identifier)
+
+    async def _prepare_deletion(self) -> None:
+        if self.cluster.directory.exists():
+            for prepare in hooks.BEFORE_DELETE:
+                await prepare(self.manager, self.cluster, self._record)
 
     async def _start_processes(self) -> None:
         cluster = self.cluster
         if not cluster.directory.exists():
             raise ControlError(f"{cluster.directory.root} contains no cluster")
-        if self.seen.has_processes and directory.read_port(cluster) != cluster.attributes["Port"]:
+        if self.seen.has_processes and self.seen.is_outdated:
             await self._stop_processes()
         await self._publish_settings()
         instances = list_instances(self.document, cluster.identifier)
@@ -136,7 +144,7 @@ class StepRunner:
         await check_listening(attributes["Endpoint"], attributes["Port"])
         if not self.cluster.is_home:
             await check_listening(attributes["ReaderEndpoint"], attributes["Port"])
-            await check_listening(format_address(attributes["Endpoint"], ROUTING_HOST), get_mysql_port(attributes))
+            await check_listening(get_routing_address(attributes), get_mysql_port(attributes))
 
     async def _note_writer(self, name: str) -> None:
         async with self.manager.store.change() as document:
@@ -175,6 +183,9 @@ class StepRunner:
         await self._request(
             "instance_add", id=name, host=endpoint["Address"], port=port, tier=attributes["PromotionTier"]
         )
+
+    async def _fail_over(self, name: str) -> None:
+        await self._request("failover", target=self.document[INSTANCES][name].get("replaced_by"))
 
     async def _set_tier(self, name: str) -> None:
         await self._request(

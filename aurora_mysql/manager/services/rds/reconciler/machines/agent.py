@@ -7,26 +7,32 @@ import logging
 from collections import defaultdict
 
 from aurora_mysql.cluster.fleet.join import NodeOptions, Token, join
+from aurora_mysql.cluster.fleet.sidecars import STORAGE, Sidecar, build_command
+from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S, has_processes
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
+from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
+from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.reconciler import directory
-from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, stop_processes
-from aurora_mysql.manager.services.rds.reconciler.machines.plan import list_kept, should_run
-from aurora_mysql.manager.services.rds.reconciler.operations import REQUEST_TIMEOUT_S
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running, stop_processes
+from aurora_mysql.manager.services.rds.reconciler.machines.plan import TOKEN_LIFETIME_S, list_kept, should_run
+from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PART, REQUEST_TIMEOUT_S
+from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
 from aurora_mysql.network.node_directory import NodeDirectory
 
 log = logging.getLogger(__name__)
 
 #: The table with the resource ids of deleted clusters. A directory is never removed merely because it has no record.
 DELETED = "rds.deleted"
+#: Asks a machine for a token with which the others can join the cluster with a resource id.
+INVITE = "invite"
 _INTERVAL_S = 1.0
 
 
@@ -45,6 +51,7 @@ class Agent:
         #: All by resource id.
         self._locks: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._launchers: dict[str, Launcher] = defaultdict(Launcher)
+        self._storage: dict[str, Sidecar] = {}
         self._errors: dict[str, str] = {}
 
     def lock(self, resource_id: str) -> asyncio.Lock:
@@ -80,7 +87,7 @@ class Agent:
         try:
             async with self.lock(resource_id):
                 self._launchers[resource_id].reap()
-                if cluster := next((c for c in manager.clusters.values() if c.resource_id == resource_id), None):
+                if cluster := find_by_resource_id(manager, resource_id):
                     await self._follow_records(cluster)
                 elif resource_id in manager.document[DELETED]:
                     await self.discard(DataDir(manager.directory.clusters / resource_id))
@@ -107,8 +114,9 @@ class Agent:
         ):
             await self.discard(data_dir)
         if not should_run(record, instances):
-            await self._stop(data_dir)
+            await self._follow_stopped(cluster)
             return
+        await self._stop_storage(data_dir)
         if not data_dir.exists():
             if not (is_eligible and record["machines"]["token"]):
                 return
@@ -117,9 +125,13 @@ class Agent:
                 _join, data_dir, record["machines"]["token"], *describe_node(manager, cluster, record)
             )
         local = [instance for instance in instances if instance.get("machine") == home.name]
-        if directory.read_port(cluster) not in (0, cluster.attributes["Port"]):
+        if record["machines"]["founder"] == home.name and not (record["machines"]["is_spread"] or local):
+            return  # the leader is about to place the first instance here
+        if directory.is_outdated(cluster):
             await self._stop(data_dir)
         await manager.get_component(SettingsPublisher).publish(cluster.identifier)
+        if getattr(find_by_resource_id(manager, cluster.resource_id), "identifier", None) != cluster.identifier:
+            return  # it has been renamed or deleted during this pass
         if data_dir.find_process("supervisor") is None:
             port = record["machines"]["port"]
             await asyncio.to_thread(directory.configure_part, cluster, list_kept(local), manager.config, port)
@@ -127,7 +139,23 @@ class Agent:
         else:
             await _adjust_members(cluster, local)
 
+    async def _follow_stopped(self, cluster: ClusterRef) -> None:
+        """Stop the processes, but serve this machine's copies while a snapshot or a restore reads the volume."""
+        data_dir = cluster.directory
+        is_read = any(reads(self._manager.document, cluster.identifier) for reads in hooks.VOLUME_READERS)
+        if is_running(data_dir) or not is_read:
+            await self._stop(data_dir)
+        if is_read and (data_dir.run / "config.json").exists():
+            if (storage := self._storage.get(cluster.resource_id)) is None:
+                storage = self._storage[cluster.resource_id] = Sidecar(STORAGE, data_dir)
+            await storage.ensure_running(build_command(STORAGE, data_dir))
+
+    async def _stop_storage(self, data_dir: DataDir) -> None:
+        if (storage := self._storage.pop(data_dir.root.name, None)) is not None:
+            await storage.kill()
+
     async def _stop(self, data_dir: DataDir) -> None:
+        await self._stop_storage(data_dir)
         if has_processes(data_dir):
             await stop_processes(data_dir, self._manager.config.drain_timeout_s + STOP_TIMEOUT_S)
 
@@ -160,4 +188,19 @@ async def _run_agent(manager: Manager) -> None:
     await manager.get_component(Agent).run()
 
 
-SERVICE = Service("rds", machine_tasks=[_run_agent])
+async def _describe_part(manager: Manager, resource_id: str) -> dict[str, bool]:
+    cluster = find_by_resource_id(manager, resource_id)
+    runs = cluster is not None and is_running(cluster.directory)
+    return {"is_running": runs, "is_outdated": runs and cluster is not None and directory.is_outdated(cluster)}
+
+
+async def _invite(manager: Manager, resource_id: str) -> str:
+    try:
+        if (cluster := find_by_resource_id(manager, resource_id)) is None:
+            raise ControlError("the cluster no longer exists")
+        return str((await cluster.call("supervisor", "invite", timeout_s=30, valid_s=TOKEN_LIFETIME_S))["token"])
+    except ControlError as error:
+        raise ApiError("ServiceUnavailable", str(error), status=503) from None
+
+
+SERVICE = Service("rds", machine_tasks=[_run_agent], machine_requests={DESCRIBE_PART: _describe_part, INVITE: _invite})

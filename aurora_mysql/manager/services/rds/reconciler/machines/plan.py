@@ -5,8 +5,9 @@ A cluster's record has `machines`, with these keys:
     port            the first of the ports that the cluster uses between machines
     founder         the machine that created the volume, or ""
     cluster_id      the id of that volume
-    is_spread       every zone's machine has its copies. Until then the cluster accepts no data, so a new leader may
+    is_spread       every zone's machine has its copies. Until then a new cluster accepts no data, so a new leader may
                     discard it and begin again.
+    is_restored     the volume began with data and accounts. Clients may already write to it, so it is never discarded.
     token, token_until_s    the join token for the other machines
 
 An instance's record has `machine`, once the leader has placed it.
@@ -18,7 +19,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.manager.services.rds.engines import has_port
 from aurora_mysql.manager.services.rds.hooks import Record
 from aurora_mysql.manager.services.rds.observer import Status, find_writer
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step, plan_running
@@ -61,21 +61,35 @@ def plan_steps(cluster: Record, instances: Sequence[Record], seen: Observation, 
             yield Step(Kind.MARK_STOPPED if status == "stopping" else Kind.MARK_STARTED)
     elif not shared["is_spread"]:
         yield from (Step(Kind.FORGET_INSTANCE, name) for name in deleting)
-        if shared["founder"] != home.own or all(record.get("machine") != home.own for record in list_kept(instances)):
-            yield Step(Kind.FOUND)
-        elif seen.status is not None:
-            yield from _plan_membership(cluster, seen.status, home)
-            if _is_spread(seen.status, home):
-                yield Step(Kind.MARK_SPREAD)
+        yield from _plan_spreading(cluster, list_kept(instances), seen.status, home)
     else:
         for record in list_kept(instances):
             if record.get("machine") not in home.machines:
                 yield Step(Kind.PLACE_INSTANCE, _name(record))
-        if seen.status is not None and has_port(cluster["attributes"], seen.status["endpoints"]):
+        if seen.status is not None and not seen.is_outdated:
             yield from (
                 step for step in plan_running(cluster, instances, seen.status) if step.kind != Kind.ADD_INSTANCE
             )
             yield from _plan_membership(cluster, seen.status, home)
+
+
+def _plan_spreading(cluster: Record, kept: Sequence[Record], status: Status | None, home: HomeView) -> Iterator[Step]:
+    shared = cluster["machines"]
+    is_placed = any(record.get("machine") == shared["founder"] for record in kept)
+    if not shared.get("is_restored") and not (is_placed and shared["founder"] == home.own):
+        yield Step(Kind.FOUND)
+    elif not is_placed:
+        yield Step(Kind.PLACE_INSTANCE, _name(kept[0]))
+    elif status is not None:
+        yield from _plan_membership(cluster, status, home)
+        if _is_spread(status, home):
+            yield Step(Kind.MARK_SPREAD)
+    elif shared["founder"] != home.own and _needs_token(cluster, home):
+        yield Step(Kind.INVITE)  # this machine sees the cluster only after it has joined
+
+
+def _needs_token(cluster: Record, home: HomeView) -> bool:
+    return bool(cluster["machines"]["token_until_s"] - home.now_s < TOKEN_LIFETIME_S / 2)
 
 
 def choose_machine(instances: Sequence[Record], status: Status | None, home: HomeView) -> str:
@@ -89,7 +103,7 @@ def _plan_membership(cluster: Record, status: Status, home: HomeView) -> Iterato
     if find_writer(status) is None:
         return
     # A valid token always exists, so that a replaced machine can join even if it is about to become the leader.
-    if cluster["machines"]["token_until_s"] - home.now_s < TOKEN_LIFETIME_S / 2:
+    if _needs_token(cluster, home):
         yield Step(Kind.INVITE)
     rows = _list_machines(status)
     if any(row["name"] in home.machines for row in rows):

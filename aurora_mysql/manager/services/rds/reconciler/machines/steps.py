@@ -9,17 +9,17 @@ from dataclasses import dataclass
 from aurora_mysql.cluster.fleet.join import bootstrap_first_node
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
-from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.lifecycle import remove_cluster_record
-from aurora_mysql.manager.services.rds.reconciler import directory
-from aurora_mysql.manager.services.rds.reconciler.machines.agent import DELETED, Agent, describe_node
+from aurora_mysql.manager.services.rds.reconciler.machines.agent import DELETED, INVITE, Agent, describe_node
 from aurora_mysql.manager.services.rds.reconciler.machines.plan import (
     TOKEN_LIFETIME_S,
     HomeView,
     choose_machine,
     list_kept,
 )
+from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PART
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Step
 from aurora_mysql.manager.services.rds.reconciler.steps import StepRunner
 from aurora_mysql.manager.services.rds.records import list_instances
@@ -49,9 +49,7 @@ class MachineStepRunner(StepRunner):
         elif step.kind == Kind.FOUND:
             await self._found()
         elif step.kind == Kind.INVITE:
-            until_s = time.time() + TOKEN_LIFETIME_S
-            answer = await self.cluster.call("supervisor", "invite", timeout_s=30, valid_s=TOKEN_LIFETIME_S)
-            await self._update(token=answer["token"], token_until_s=until_s)
+            await self._invite()
         elif step.kind == Kind.MARK_SPREAD:
             await self._update(is_spread=True)
         else:
@@ -61,9 +59,18 @@ class MachineStepRunner(StepRunner):
         async with self.manager.store.change() as document:
             document[CLUSTERS][self.cluster.identifier]["machines"].update(fields)
 
-    async def _create_directory(self) -> None:
-        """Create nothing yet, because only a running writer can copy a volume to the other machines."""
-        await self._advance("creating", "available", "creation", "DB cluster created")
+    async def _invite(self) -> None:
+        manager, shared, until_s = self.manager, self._record["machines"], time.time() + TOKEN_LIFETIME_S
+        assert manager.ask_machine is not None
+        machine = view_home(manager).own if self.seen.status is not None else shared["founder"]
+        await self._update(
+            token=await manager.ask_machine(machine, INVITE, self.cluster.resource_id), token_until_s=until_s
+        )
+
+    async def _write_directory(self) -> None:
+        """Restore now, while the source exists. An empty volume waits for the writer that can copy it to the others."""
+        if self._record["machines"].get("is_restored"):
+            await self._found()
 
     async def _found(self) -> None:
         """Create the volume on this machine, and place the oldest instance here."""
@@ -84,10 +91,12 @@ class MachineStepRunner(StepRunner):
     async def _place_instance(self, name: str) -> None:
         async with self.manager.store.change() as document:
             instances = list_instances(document, self.cluster.identifier)
+            shared, machine = (
+                self._record["machines"],
+                choose_machine(instances, self.seen.status, view_home(self.manager)),
+            )
             if name in document[INSTANCES]:
-                document[INSTANCES][name]["machine"] = choose_machine(
-                    instances, self.seen.status, view_home(self.manager)
-                )
+                document[INSTANCES][name]["machine"] = machine if shared["is_spread"] else shared["founder"]
 
     async def _forget_instance(self, name: str) -> None:
         async with self.manager.get_component(Agent).lock(self.cluster.resource_id):
@@ -96,8 +105,13 @@ class MachineStepRunner(StepRunner):
     async def _delete_cluster(self) -> None:
         """Remove this machine's part, and leave a note for the other machines, which may be down now."""
         cluster, agent = self.cluster, self.manager.get_component(Agent)
+        assert self.manager.ask_machines is not None
+        parts = await self.manager.ask_machines(DESCRIBE_PART, cluster.resource_id)
+        if self._record["final_snapshot"] and any(part["is_running"] for part in parts):
+            return  # a writer on another machine may still commit
+        await self._prepare_deletion()
         async with agent.lock(cluster.resource_id):
-            await asyncio.to_thread(directory.remove, cluster.directory)
+            await agent.discard(cluster.directory)
             async with self.manager.store.change() as document:
                 remove_cluster_record(self.manager, document, cluster.identifier)
                 document[DELETED] = dict.fromkeys([*document[DELETED], cluster.resource_id][-_MAX_DELETED:], True)
@@ -107,7 +121,8 @@ def _prepare_new_cluster(change: hooks.Change) -> None:
     manager = change.call.manager
     if not (change.is_new and manager.has_several_machines):
         return
-    if change.record["source"]["key"].startswith(f"local:{manager.directory.root}"):
+    source = change.record["source"]
+    if source.get("key", source.get("new_key")).startswith(f"local:{manager.directory.root}"):
         raise InvalidParameter("On several machines, give a KmsKeyId that all of them have, or set `[encryption] key`.")
     taken = {record["machines"]["port"] for record in change.document[CLUSTERS].values() if "machines" in record}
     first = manager.config.machine_port + _PORT_OFFSET
@@ -115,6 +130,7 @@ def _prepare_new_cluster(change: hooks.Change) -> None:
     change.record["machines"] = {
         "port": port,
         "is_spread": False,
+        "is_restored": source["kind"] != "empty",
         "token_until_s": 0,
         "founder": "",
         "cluster_id": "",
@@ -122,10 +138,4 @@ def _prepare_new_cluster(change: hooks.Change) -> None:
     }
 
 
-def _refuse_final_snapshot(change: hooks.Change) -> None:
-    if "machines" in change.record and change.record.get("final_snapshot"):
-        raise ApiError("InvalidParameterCombination", "On several machines, DeleteDBCluster needs SkipFinalSnapshot.")
-
-
 hooks.CLUSTER_CHECKS.append(_prepare_new_cluster)
-hooks.DELETE_CHECKS.append(_refuse_final_snapshot)
