@@ -170,6 +170,8 @@ class ClusterConfig:
     manager_tls_key: str = ""
     cluster_network: str = ""
     cluster_backups: str = ""
+    notification_destinations: str = ""
+    notification_ca: str = ""
     #: The rules of all [[security_group]] tables, or None if there is no such table.
     security_rules: tuple[Rule, ...] | None = None
     #: The settings that were set explicitly. The others are defaults, or the cluster's previous values.
@@ -383,6 +385,8 @@ SECTIONS: dict[str, dict[str, str]] = {
         "tls_key": "manager_tls_key",
         "cluster_network": "cluster_network",
         "cluster_backups": "cluster_backups",
+        "notification_destinations": "notification_destinations",
+        "notification_ca": "notification_ca",
     },
     "machines": {
         "port": "machine_port",
@@ -399,7 +403,17 @@ SECTIONS: dict[str, dict[str, str]] = {
 LOCATIONS = {name: f"[{section}] {key}" for section, keys in SECTIONS.items() for key, name in keys.items()}
 HOSTS = ("host", "reader_host", "routing_host", "instance_host", "metrics_host", "manager_host")
 #: Fields that name files and directories.
-FILES = ("tls_cert", "tls_key", "tls_ca", "etcd_ca", "etcd_cert", "etcd_key", "manager_tls_cert", "manager_tls_key")
+FILES = (
+    "tls_cert",
+    "tls_key",
+    "tls_ca",
+    "etcd_ca",
+    "etcd_cert",
+    "etcd_key",
+    "manager_tls_cert",
+    "manager_tls_key",
+    "notification_ca",
+)
 
 
 def connect_address(host: str) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import os
 import re
+import ssl
 from pathlib import Path
 
 from aurora_mysql.cluster.state.config import (
@@ -25,6 +26,7 @@ from aurora_mysql.cluster.state.config_values import (
     unit_of,
 )
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
+from aurora_mysql.cluster.state.webhook_urls import parse_destinations
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import PORTS
 from aurora_mysql.sql.context.variables.log_variables import (
@@ -128,6 +130,7 @@ def check(config: ClusterConfig) -> None:
         if getattr(config, name) and not Path(getattr(config, name)).is_file():
             raise ConfigError(f"{name}: {getattr(config, name)}: no such file")
     _check_manager(config)
+    _check_notifications(config)
     _check_postgresql_ports(config)
     _check_s3(config)
     _check_auto_scaling(config)
@@ -191,6 +194,15 @@ def _check_manager(config: ClusterConfig) -> None:
         if "://" not in config.cluster_backups:
             raise ConfigError(f"[manager] cluster_backups is {config.cluster_backups!r}; write s3://bucket/path")
         check_backup_bucket(config, ChunkBackend(config.cluster_backups))
+
+
+def _check_notifications(config: ClusterConfig) -> None:
+    parse_destinations(config.notification_destinations)
+    if config.notification_ca:
+        try:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(config.notification_ca)
+        except OSError as error:
+            raise ConfigError(f"[manager] notification_ca must be a PEM file with certificates: {error}") from None
 
 
 def _check_cluster_network(text: str) -> None:
