@@ -23,6 +23,8 @@ from aurora_mysql.manager.core.administrator import create_account
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.replication.coordinator import Coordinator
+from aurora_mysql.manager.services.sns.links import Links, is_link
+from aurora_mysql.manager.services.sns.own_url import OwnUrl
 from aurora_mysql.network.roster import PORTS
 from aurora_mysql.util.addresses import format_endpoint
 
@@ -36,6 +38,7 @@ async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str],
     """Serve until `stop` is set. `on_ready` receives the URL. Raises ConfigError if the address can't be used."""
     tls = _create_tls_context(manager)
     listener = _bind(manager)
+    port = manager.get_component(OwnUrl).port = listener.getsockname()[1]
     coordinator = Coordinator(manager, partial(_lead, manager))
     if coordinator.is_replicated:
         coordinator.begin_replication()
@@ -55,7 +58,6 @@ async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str],
     try:
         await runner.setup()
         await web.SockSite(runner, listener, ssl_context=tls).start()
-        port = listener.getsockname()[1]
         url = f"{'https' if tls else 'http'}://{format_endpoint(connect_address(manager.config.manager_host), port)}"
         manager.directory.save_address(url, port, manager.region, os.getpid())
         log.info("listening on %s", url)
@@ -84,9 +86,11 @@ async def _lead(manager: Manager) -> None:
 
 def _create_application(manager: Manager) -> web.Application:
     application = web.Application(client_max_size=MAX_BODY_BYTES)
-    api = ApiEndpoint(manager)
+    api, links = ApiEndpoint(manager), Links(manager)
 
     async def handle(request: web.Request) -> web.Response:
+        if is_link(request):
+            return await links.handle(request)
         return console.redirect(console.ROOT) if console.is_browser_visit(request) else await api.handle(request)
 
     console.Console(manager).add_routes(application.router)

@@ -17,6 +17,7 @@ from aurora_mysql.manager.console.access import UserAccess
 from aurora_mysql.manager.console.commands import COMMANDS, Question
 from aurora_mysql.manager.console.hosts import is_own_host, read_certificate_names
 from aurora_mysql.manager.console.logins import Login, Logins, generate_token, is_same_secret
+from aurora_mysql.manager.console.notifications import load_notifications
 from aurora_mysql.manager.console.pages import CLUSTER_PAGES, load_clusters
 from aurora_mysql.manager.console.rendering import render
 from aurora_mysql.manager.core.context import Manager, Params
@@ -27,7 +28,7 @@ log = logging.getLogger(__name__)
 ROOT = "/console/"
 MAX_FORM_BYTES, MAX_RUNNING_REQUESTS = 8192, 64
 _FORM_TIMEOUT_S = 10.0
-_CLUSTERS_REFRESH_S = 3
+_CLUSTERS_REFRESH_S, _NOTIFICATIONS_REFRESH_S = 3, 5
 _STATIC_TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".txt": "text/plain"}
 _HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
@@ -71,6 +72,7 @@ class Console:
             ("POST", "/login", self._log_in),
             ("POST", "/logout", self._log_out),
             ("GET", "/", self._show_clusters),
+            ("GET", "/notifications", self._show_notifications),
             ("GET", f"/clusters/{{cluster}}/{{page:{'|'.join(CLUSTER_PAGES)}}}", self._show_cluster),
             ("POST", f"/clusters/{{cluster}}/{{command:{'|'.join(COMMANDS)}}}", self._run_command),
             ("*", "{rest:(/.*)?}", self._show_unknown),
@@ -163,6 +165,12 @@ class Console:
             return redirect(f"{ROOT}login")
         variables = await load_clusters(UserAccess(self._manager, login.principal))
         return render("clusters", {"login": login, "refresh_s": _CLUSTERS_REFRESH_S, **variables})
+
+    async def _show_notifications(self, request: web.Request) -> web.Response:
+        if (login := self._find_login(request)) is None:
+            return redirect(f"{ROOT}login")
+        variables = await load_notifications(UserAccess(self._manager, login.principal))
+        return render("notifications", {"login": login, "refresh_s": _NOTIFICATIONS_REFRESH_S, **variables})
 
     async def _show_cluster(self, request: web.Request) -> web.Response:
         if (login := self._find_login(request)) is None:

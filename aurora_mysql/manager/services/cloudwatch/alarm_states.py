@@ -11,6 +11,7 @@ from typing import Any
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.cloudwatch.alarm_messages import build_message
 from aurora_mysql.manager.services.cloudwatch.definitions import SAMPLE_INTERVAL_S
 from aurora_mysql.manager.services.cloudwatch.evaluation import (
     ALARM,
@@ -22,10 +23,13 @@ from aurora_mysql.manager.services.cloudwatch.evaluation import (
 )
 from aurora_mysql.manager.services.cloudwatch.history import Periods
 from aurora_mysql.manager.services.cloudwatch.repository import MetricRepository, is_measured
+from aurora_mysql.manager.services.sns import outbox
+from aurora_mysql.manager.services.sns.records import TOPICS
 
 log = logging.getLogger(__name__)
 
-#: By name, records with `attributes`, which uses the member names of MetricAlarm, and optionally `held_until_s`.
+#: By name, records with `attributes`, which uses the member names of MetricAlarm, and optionally `held_until_s` and
+#: `topics`, the actions to which the alarm's author was allowed to publish.
 ALARMS = "cloudwatch.alarms"
 _HISTORY = "cloudwatch.alarm_history"
 MAX_HISTORY_ITEMS, MAX_HISTORY_ITEMS_PER_ALARM = 500, 50
@@ -49,7 +53,7 @@ def add_history(document: Document, name: str, kind: str, summary: str, **data: 
 
 
 def set_state(document: Document, name: str, verdict: Verdict) -> None:
-    """Store an alarm's state. A transition is added to the history, with the actions that it would invoke in AWS."""
+    """Store an alarm's state. A transition is added to the history, and runs the new state's actions."""
     alarm, now_s = document[ALARMS][name]["attributes"], time.time()
     old = {"stateValue": alarm["StateValue"], "stateReason": alarm["StateReason"]}
     alarm |= {"StateValue": verdict.state, "StateReason": verdict.reason, "StateUpdatedTimestamp": now_s}
@@ -60,9 +64,30 @@ def set_state(document: Document, name: str, verdict: Verdict) -> None:
     summary = f"Alarm updated from {old['stateValue']} to {verdict.state}"
     new = {"stateValue": verdict.state, "stateReason": verdict.reason}
     add_history(document, name, "StateUpdate", summary, oldState=old, newState=new)
-    if alarm["ActionsEnabled"] and (actions := alarm[ACTION_LISTS[verdict.state]]):
-        summary = f"Did not execute {ACTION_LISTS[verdict.state]}: aurora-mysql only records an alarm's actions"
-        add_history(document, name, "Action", summary, actionState="Failed", actions=actions)
+    if alarm["ActionsEnabled"]:
+        _run_actions(document, name, old["stateValue"])
+
+
+def list_notified_topics(document: Document, name: str, state: str) -> list[str]:
+    """Return the topics to which an alarm's actions for `state` publish."""
+    record = document[ALARMS][name]
+    actions = record["attributes"][ACTION_LISTS[state]]
+    return [arn for arn in record.get("topics", ()) if arn in actions and arn in document[TOPICS]]
+
+
+def _run_actions(document: Document, name: str, old_state: str) -> None:
+    alarm = document[ALARMS][name]["attributes"]
+    topics, key = list_notified_topics(document, name, alarm["StateValue"]), ACTION_LISTS[alarm["StateValue"]]
+    for topic in topics:
+        outbox.publish(document, topic, *build_message(alarm, old_state))
+        summary = f"Successfully executed action {topic}"
+        add_history(document, name, "Action", summary, actionState="Succeeded", notificationResource=topic)
+    if failed := [action for action in alarm[key] if action not in topics]:
+        summary = (
+            f"Did not execute {len(failed)} of the {key}: an action must be an SNS topic of this manager, and the"
+            " alarm must have been put with the permission sns:Publish on it"
+        )
+        add_history(document, name, "Action", summary, actionState="Failed", actions=failed)
 
 
 class AlarmEvaluator:

@@ -20,6 +20,7 @@ from aurora_mysql.manager.services.cloudwatch.alarm_states import (
     AlarmEvaluator,
     add_history,
     list_history,
+    list_notified_topics,
     set_state,
 )
 from aurora_mysql.manager.services.cloudwatch.evaluation import (
@@ -31,6 +32,7 @@ from aurora_mysql.manager.services.cloudwatch.evaluation import (
 )
 from aurora_mysql.manager.services.cloudwatch.parameters import check_choice, check_period, check_statistic
 from aurora_mysql.manager.services.cloudwatch.repository import is_measured
+from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS, is_permitted
 
 SERVICE = Service("cloudwatch", tasks=[lambda manager: manager.get_component(AlarmEvaluator).keep_evaluating()])
 
@@ -77,6 +79,7 @@ async def put_metric_alarm(call: Call) -> Params:
     _check_settings(settings)
     name, (arn,), now_s = call.params["AlarmName"], _find_arns(call), time.time()
     async with call.manager.store.change() as document:
+        topics = _authorize_actions(call, document, settings)
         old = document[ALARMS].get(name)
         if old is not None:
             state = {key: value for key, value in old["attributes"].items() if key.startswith("State")}
@@ -90,10 +93,22 @@ async def put_metric_alarm(call: Call) -> Params:
             state = {"StateValue": INSUFFICIENT_DATA, "StateReason": reason}
             state |= {"StateUpdatedTimestamp": now_s, "StateTransitionedTimestamp": now_s}
         identity = {"AlarmArn": arn, "AlarmConfigurationUpdatedTimestamp": now_s}
-        document[ALARMS][name] = {"attributes": settings | state | identity}
+        document[ALARMS][name] = {"attributes": settings | state | identity, "topics": topics}
         verb = "create" if old is None else "update"
         add_history(document, name, "ConfigurationUpdate", f'Alarm "{name}" {verb}d', type=verb.title())
     return {}
+
+
+def _authorize_actions(call: Call, document: Document, alarm: dict[str, Any]) -> list[str]:
+    """Return the actions that may publish, also to a topic that is created later. Other actions are only recorded.
+
+    Raises:
+        AccessDenied: an action is an existing topic to which the caller may not publish.
+    """
+    actions = dict.fromkeys(action for key in ACTION_LISTS.values() for action in alarm[key])
+    for topic in actions.keys() & document[TOPICS].keys():
+        call.require(PUBLISH, topic)
+    return [arn for arn in actions if arn.startswith("arn:aws:sns:") and is_permitted(call, PUBLISH, arn)]
 
 
 def _check_settings(alarm: dict[str, Any]) -> None:
@@ -194,6 +209,9 @@ async def set_alarm_state(call: Call) -> Params:
         raise ApiError("InvalidFormat", "StateReasonData must be JSON.") from None
     async with call.manager.store.change() as document:
         record = _get_record(document, params["AlarmName"])
+        if record["attributes"]["ActionsEnabled"]:  # the caller's StateReason would reach the subscribers
+            for topic in list_notified_topics(document, params["AlarmName"], params["StateValue"]):
+                call.require(PUBLISH, topic)
         set_state(document, params["AlarmName"], Verdict(params["StateValue"], params["StateReason"]))
         record["held_until_s"] = time.time() + MANUAL_STATE_S
         if data:

@@ -1,7 +1,11 @@
-"""The recent events of all RDS resources. They are part of the state, so an event commits with its change."""
+"""The recent events of all RDS resources. They are part of the state, so an event commits with its change.
+
+The same change queues the event's notifications.
+"""
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Sequence
 from datetime import datetime
@@ -11,14 +15,18 @@ from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.names import format_arn
+from aurora_mysql.manager.services.sns import outbox
+from aurora_mysql.manager.services.sns.messages import format_time
 
 SERVICE = Service("rds")
 
 MAX_EVENTS, MAX_MESSAGE_CHARS = 500, 500
 _TABLE = "rds.events"
+#: By name in lower case, records with the members of EventSubscription. An empty filter matches every event.
+EVENT_SUBSCRIPTIONS = "rds.event_subscriptions"
 _DEFAULT_DURATION_MINUTES = 60
 #: By source type, the kind in the source's ARN.
-_ARN_KINDS = {
+ARN_KINDS = {
     "db-cluster": "cluster",
     "db-instance": "db",
     "db-cluster-snapshot": "cluster-snapshot",
@@ -36,6 +44,34 @@ def record_event(document: Document, source_type: str, name: str, categories: Se
         "Date": time.time(),
     }
     document[_TABLE]["events"] = [*document[_TABLE].get("events", ()), event][-MAX_EVENTS:]
+    for subscription in document[EVENT_SUBSCRIPTIONS].values():
+        if _is_subscribed(subscription, event):
+            text = _format_notification(subscription, event)
+            outbox.publish(document, subscription["SnsTopicArn"], "RDS Notification Message", text)
+
+
+def _is_subscribed(subscription: Params, event: Params) -> bool:
+    sources, categories = subscription["SourceIdsList"], set(subscription["EventCategoriesList"])
+    return (
+        subscription["Enabled"]
+        and subscription["SourceType"] in ("", event["SourceType"])
+        and (not sources or event["SourceIdentifier"].lower() in sources)
+        and (not categories or not categories.isdisjoint(event["EventCategories"]))
+    )
+
+
+def _format_notification(subscription: Params, event: Params) -> str:
+    name, kind = event["SourceIdentifier"], ARN_KINDS.get(event["SourceType"])
+    arn_prefix = subscription["EventSubscriptionArn"].rsplit(":", 2)[0]
+    content = {
+        "Event Source": event["SourceType"],
+        "Event Time": format_time(event["Date"], " "),
+        "Source ID": name,
+        "Source ARN": kind and f"{arn_prefix}:{kind}:{name}",
+        "Event Categories": event["EventCategories"],
+        "Event Message": event["Message"],
+    }
+    return json.dumps(content, ensure_ascii=False)
 
 
 async def commit_event(manager: Manager, source_type: str, name: str, categories: Sequence[str], message: str) -> None:
@@ -71,5 +107,5 @@ def _to_seconds(moment: datetime | None, default_s: float) -> float:
 
 
 def _format_source_arn(manager: Manager, event: Params) -> str | None:
-    kind = _ARN_KINDS.get(event["SourceType"])
+    kind = ARN_KINDS.get(event["SourceType"])
     return None if kind is None else format_arn(manager, kind, event["SourceIdentifier"])

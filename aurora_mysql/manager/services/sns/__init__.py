@@ -1,0 +1,1 @@
+"""SNS: topics, and the delivery of their messages to HTTP and HTTPS subscribers."""
