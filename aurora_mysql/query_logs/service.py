@@ -8,11 +8,13 @@ import threading
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.query_logs.audit_format import AuditFilter, AuditFormat
 from aurora_mysql.query_logs.cloudwatch import CloudWatchClient, LogExport, run_exports
+from aurora_mysql.query_logs.deadlocks import log_deadlock
 from aurora_mysql.query_logs.files import LogFiles, LogWriter
 from aurora_mysql.query_logs.mysql_formats import GeneralFormat, SlowFormat, count_rows_examined
 from aurora_mysql.query_logs.queued_log import LogFormat, QueuedLog
@@ -28,6 +30,7 @@ _WRITE_INTERVAL_S = 0.1
 #: How long FLUSH LOGS and a shutdown wait for a disk or for CloudWatch.
 _TIMEOUT_S = 3.0
 _EVENT_BYTES = 1000
+_THROTTLE_WINDOW_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +77,11 @@ class QueryLogs:
             self.logs[name] = QueuedLog(name, formats[name], writer)
         self._audit_filter: AuditFilter | None = None
         self._batch_timer: asyncio.TimerHandle | None = None
-        self._is_general_on = self._is_slow_on = False
+        self._is_general_on = self._is_slow_on = self._logs_scans = False
+        #: The id of the slow log's last statement, which may be both slow and without an index.
+        self._last_slow_id = 0
+        #: The statements without an index since the throttle's window began.
+        self._scan_count = 0
         self._group_enables_upload = False
         #: By connection id, for the statements that were running when the settings changed: the earlier settings.
         self._earlier_filters: dict[int, AuditFilter] = {}
@@ -84,6 +91,7 @@ class QueryLogs:
         #: Completed when the log thread has written everything that was queued before this future was created.
         self._flushed: asyncio.Future[None] | None = None
         services.connection_events.consumer = self._add_connection_event
+        services.engine.locks.on_deadlock = partial(log_deadlock, services)
         services.variables.watch(self._read_variables)
         self._read_variables()
 
@@ -106,6 +114,7 @@ class QueryLogs:
             audit_filter = AuditFilter.parse(*map(get, names))
         has_output = "NONE" not in split_list(get("log_output").upper())
         is_general_on, self._is_slow_on = has_output and get("general_log"), has_output and get("slow_query_log")
+        self._logs_scans = self._is_slow_on and get("log_queries_not_using_indexes")
         running = [ctx.connection_id for ctx in self._services.processes if ctx.running is not None]
         if self._audit_filter is not None and audit_filter != self._audit_filter:
             self._earlier_filters = dict.fromkeys(running, self._audit_filter) | self._earlier_filters
@@ -126,6 +135,7 @@ class QueryLogs:
             self._batch_timer = self._loop.call_later(_WRITE_INTERVAL_S, self._collect_batch)
         (recorder.subscribe if wants_general else recorder.unsubscribe)(self._add_general)
         (recorder.subscribe_slow if self._is_slow_on else recorder.unsubscribe_slow)(self._add_slow)
+        (recorder.subscribe if self._logs_scans else recorder.unsubscribe)(self._add_scan)
 
     def _collect_batch(self) -> None:
         """Queue the audit records of an incomplete batch, so that an idle instance doesn't hold them back."""
@@ -155,11 +165,31 @@ class QueryLogs:
             self.logs[GENERAL].add(record, record.size_bytes)
 
     def _add_slow(self, record: StatementRecord) -> None:
+        if record.query_id != self._last_slow_id and self._has_examined_enough(record):
+            self._last_slow_id = record.query_id
+            self.logs[SLOW].add(record, record.size_bytes)
+
+    def _has_examined_enough(self, record: StatementRecord) -> bool:
         # DuckDB doesn't report how many rows it scans, and its scans are what the limit is meant to keep.
         is_unknown = record.engine == DUCKDB and not record.rows_examined and record.tables_read
         limit = self._get_session_value("min_examined_row_limit", record.connection_id)
-        if is_unknown or count_rows_examined(record) >= limit:
-            self.logs[SLOW].add(record, record.size_bytes)
+        return bool(is_unknown) or count_rows_examined(record) >= limit
+
+    def _add_scan(self, record: StatementRecord) -> None:
+        if not (record.scans_table and self._has_examined_enough(record)):
+            return
+        if limit := self._services.variables.global_value("log_throttle_queries_not_using_indexes"):
+            if not self._scan_count:
+                self._loop.call_later(_THROTTLE_WINDOW_S, self._end_throttle_window, limit)
+            self._scan_count += 1
+            if self._scan_count > limit:
+                return
+        self._add_slow(record)
+
+    def _end_throttle_window(self, limit: int) -> None:
+        if self._scan_count > limit:
+            log.info("the slow log's throttle left out %d statements without an index", self._scan_count - limit)
+        self._scan_count = 0
 
     def _get_session_value(self, name: str, connection_id: int) -> int:
         ctx = self._services.processes.get(connection_id)

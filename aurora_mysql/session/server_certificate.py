@@ -13,6 +13,7 @@ from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import CERTIFICATE_FILE, TlsContext, server_context
+from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 
 log = logging.getLogger(__name__)
 
@@ -39,6 +40,14 @@ class ServerCertificate:
         self._modified_ns = self._read_modified_ns()
         self._next_check = self._warn_of_expiry()
 
+    def restrict(self, policy: TlsPolicy) -> None:
+        """Apply a policy to new connections. It stays when the certificate is reloaded."""
+        if self.context is None or policy == self.context.policy:
+            return
+        self.context = self.context.restrict(policy)
+        if self._settings.tls_cert is None and policy.ciphers and not any("ECDSA" in name for name in policy.ciphers):
+            log.warning("TLS 1.2 clients can't connect: the generated certificate needs an ECDSA cipher in ssl_cipher")
+
     async def reload(self) -> None:
         """Read the files again. Open connections keep their TLS sessions.
 
@@ -46,7 +55,9 @@ class ServerCertificate:
             ConfigError: the files cannot be used; the previous certificate stays in use.
         """
         await ensure_task()
-        self.context, self.validity = await asyncio.get_running_loop().run_in_executor(self._pool, self._load)
+        context, self.validity = await asyncio.get_running_loop().run_in_executor(self._pool, self._load)
+        if context is not None and self.context is not None:
+            self.context = context.restrict(self.context.policy)
         log.info("reloaded the TLS certificate %s", self._path)
         self._next_check = self._warn_of_expiry()
 

@@ -21,7 +21,8 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from cryptography import x509
@@ -34,6 +35,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.client_hello import measure_first_record, requests_small_records
 from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.sql.context.variables.tls_policy import TLS_1_2, TLS_1_3, TlsPolicy
 from aurora_mysql.util.durable_files import write_durably
 
 log = logging.getLogger(__name__)
@@ -54,6 +56,27 @@ class TlsContext:
     native: _native.TlsConfig | None
     #: OpenSSL's name, protocol version and key size for each cipher suite, by IANA number.
     ciphers: dict[int, tuple[str, str, int]]
+    #: Returns `native` for a list of cipher suites.
+    build_native: Callable[[Sequence[int]], _native.TlsConfig] | None = field(default=None, repr=False)
+    policy: TlsPolicy = field(default_factory=TlsPolicy)
+
+    def restrict(self, policy: TlsPolicy) -> TlsContext:
+        """Return the context for another policy, without reading a file. It takes over `openssl`, and changes it."""
+        if policy == self.policy:
+            return self
+        names = [name for name, version, _ in self.ciphers.values() if version != TLS_1_3]
+        names = [name for name in policy.ciphers or names if name in names and policy.allows(TLS_1_2, name)]
+        suites = [
+            number
+            for number, (name, version, _) in self.ciphers.items()
+            if version == TLS_1_3 and policy.allows(version, name)
+        ]
+        self.openssl.minimum_version = ssl.TLSVersion.TLSv1_2 if names else ssl.TLSVersion.TLSv1_3
+        self.openssl.maximum_version = ssl.TLSVersion.TLSv1_3 if suites else ssl.TLSVersion.TLSv1_2
+        if names:
+            self.openssl.set_ciphers(":".join(names))
+        native = self.build_native(suites) if suites and self.build_native is not None else None
+        return replace(self, native=native, policy=policy)
 
 
 def server_context(settings: ServerOptions) -> TlsContext | None:
@@ -81,25 +104,23 @@ def server_context(settings: ServerOptions) -> TlsContext | None:
         # A client's certificate arrives too late to change the library, and rustls rejects some, such as X.509 v1.
         log.info("TLS connections use OpenSSL, which is slower, because client certificates are verified")
         return TlsContext(context, None, ciphers)
-    native = _load_native_config(certificate, settings.tls_key or certificate, password, list(ciphers))
-    return TlsContext(context, native, ciphers)
+    return _add_native(TlsContext(context, None, ciphers), certificate, settings.tls_key or certificate, password)
 
 
-def _load_native_config(
-    certificate_file: Path, key_file: Path, password: bytes | None, cipher_suites: Sequence[int]
-) -> _native.TlsConfig | None:
+def _add_native(context: TlsContext, certificate_file: Path, key_file: Path, password: bytes | None) -> TlsContext:
     der = serialization.Encoding.DER
     try:
         chain = x509.load_pem_x509_certificates(certificate_file.read_bytes())
         key = serialization.load_pem_private_key(key_file.read_bytes(), password)
-        return _native.TlsConfig(
+        build = partial(
+            _native.TlsConfig,
             [certificate.public_bytes(der) for certificate in chain],
             key.private_bytes(der, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()),
-            cipher_suites,
         )
+        return replace(context, native=build(list(context.ciphers)), build_native=build)
     except (OSError, ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion, _native.TlsError) as error:
         log.info("TLS connections use OpenSSL, which is slower, for the certificate %s: %s", certificate_file, error)
-        return None
+        return context
 
 
 def _ensure_certificate(data_dir: Path, password: bytes | None, addresses: Sequence[str]) -> Path:
@@ -219,6 +240,12 @@ class LoginKey:
             return None
 
 
+def _build_error(reason: str) -> ssl.SSLError:
+    error = ssl.SSLError(ssl.SSL_ERROR_SSL, reason)
+    error.reason = reason
+    return error
+
+
 class _OpenSslSession:
     """Adapts OpenSSL to the interface of `_native.TlsSession`."""
 
@@ -278,7 +305,7 @@ class TlsChannel:
         """Decrypt bytes from the socket. Afterwards :meth:`pending` may have bytes to send.
 
         Raises:
-            ssl.SSLError: the client violated the protocol or ended the TLS session.
+            ssl.SSLError: the client violated the protocol or the policy, or ended the TLS session.
         """
         if self._session is None:
             self._hello += data
@@ -292,11 +319,14 @@ class TlsChannel:
         try:
             plaintext = self._session.decrypt(data)
         except _native.TlsError as error:
-            failure = ssl.SSLError(ssl.SSL_ERROR_SSL, str(error))
-            failure.reason = str(error)
-            raise failure from error
-        if not self.established:
-            self.established = self._session.is_established
+            raise _build_error(str(error)) from error
+        if not self.established and self._session.is_established:
+            # Python can't limit OpenSSL's suites for TLS 1.3, and a resumed session keeps its old cipher.
+            version, cipher = self.version or "", self.cipher[0] if self.cipher else ""
+            if not self._context.policy.allows(version, cipher):
+                self._session.close()
+                raise _build_error(f"the parameter group doesn't allow {version} with {cipher}")
+            self.established = True
         return plaintext
 
     def _accept_natively(self, record: bytes) -> _native.TlsSession | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ssl
+
 import pymysql
 import pytest
 from botocore.exceptions import ClientError
@@ -10,6 +12,7 @@ from tests.support.cluster import wait_for
 from tests.support.manager import connect, query
 
 FAMILY, DEFAULT = "aurora-mysql8.0", "default.aurora-mysql8.0"
+CIPHER = "ECDHE-ECDSA-CHACHA20-POLY1305"
 
 
 @pytest.fixture(scope="module")
@@ -27,6 +30,12 @@ def build_parameters(method="immediate", **values):
     return [{"ParameterName": name, "ParameterValue": value, "ApplyMethod": method} for name, value in values.items()]
 
 
+def create_client(minimum_version):
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode, context.minimum_version = False, ssl.CERT_NONE, minimum_version
+    return context
+
+
 def test_a_group_returns_its_values_as_given_and_refuses_bad_ones(rds):
     group = {"DBParameterGroupName": "Tuned"}
     created = rds.create_db_parameter_group(**group, DBParameterGroupFamily=FAMILY, Description="d")["DBParameterGroup"]
@@ -36,7 +45,7 @@ def test_a_group_returns_its_values_as_given_and_refuses_bad_ones(rds):
         {"no_such_thing": "1"},
         {"version": "9"},
         {"wait_timeout": "0"},
-        {"wait_timeout": "{DBInstanceClassMemory/2}"},
+        {"wait_timeout": "{DBInstanceClassMemory/0}"},
         {"long_query_time": "nan"},
         {"time_zone": "Mars/Olympus"},
         {"server_audit_events": "CONNECT,SNEEZE"},
@@ -106,6 +115,16 @@ def test_groups_take_effect_on_running_instances(manager, rds, shared_cluster):
                 assert cursor.fetchone() == ("GLOBAL",)
                 connection._execute_command(0x1F, b"")  # COM_RESET_CONNECTION
                 connection._read_ok_packet()
+
+        limits = build_parameters("pending-reboot", tls_version="TLSv1.1,TLSv1.2", ssl_cipher=CIPHER)
+        limits += build_parameters(max_connections="{DBInstanceVCPU*100+1}")
+        rds.modify_db_cluster_parameter_group(**shared, Parameters=limits)
+        assert query(shared_cluster, "SELECT @@tls_version, @@max_connections % 100")[0] == ("TLSv1.2", 1)
+        for endpoint in (shared_cluster, routing):
+            with connect(endpoint, ssl=create_client(ssl.TLSVersion.TLSv1_2)) as connection:
+                assert connection._sock.cipher()[:2] == (CIPHER, "TLSv1.2")
+            with pytest.raises(pymysql.OperationalError, match="PROTOCOL"):
+                connect(endpoint, ssl=create_client(ssl.TLSVersion.TLSv1_3))
 
         rds.modify_db_cluster_parameter_group(**shared, Parameters=build_parameters(require_secure_transport="ON"))
         with pytest.raises(pymysql.OperationalError, match="3159"):

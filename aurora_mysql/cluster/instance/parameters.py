@@ -8,17 +8,20 @@ from typing import Any
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.session.mysql.server import SqlServer
+from aurora_mysql.sql.context.variables.tls_policy import OFFERED, TlsPolicy
 from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED
 
-#: Instances must agree on these. A failover to one that has not restarted would otherwise delete the binary log.
-_NEVER_DEFERRED = {"binlog_format", *ALWAYS_PERSISTED}
+#: Instances must agree on these. A failover to one that has not restarted would otherwise delete the binary log, and
+#: the router could negotiate TLS settings that the writer refuses.
+_NEVER_DEFERRED = {"binlog_format", *ALWAYS_PERSISTED, *OFFERED}
 
 
 class GroupParameters:
     """Passes the managed settings `parameters` to the system variables.
 
-    The settings have an entry `cluster`, and in `instances` an entry for each instance with a group of its own. An
-    entry has the `values` of variables, and lists as `deferred` the variables whose last change waits for a restart.
+    The settings have an entry `cluster`, and in `instances` an entry for each instance with a group of its own, or with
+    its own results of formulas. An entry has the `values` of variables, and lists as `deferred` the variables whose
+    last change waits for a restart.
 
     Attributes:
         pending: the variables that a restart would change.
@@ -46,3 +49,5 @@ class GroupParameters:
         variables.set_parameters(values, forwards_writes=settings.get("forwards_writes", False))
         requires_tls = bool(variables.global_value("require_secure_transport"))
         server.settings = replace(server.settings, require_secure_transport=requires_tls)
+        if server.services.certificate is not None:
+            server.services.certificate.restrict(TlsPolicy.from_parameters(values))

@@ -18,11 +18,12 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, format_retired_name
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
-from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings
+from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings, Settings
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.routing.router import Router
 from aurora_mysql.session.routing.routes import Routes
+from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 from aurora_mysql.util.addresses import format_endpoint
 
 log = logging.getLogger(__name__)
@@ -42,6 +43,7 @@ class RouterService:
         self._router = Router(build_server_options(directory, config, root))
         self._managed = ManagedSettings(directory, root)
         follow_security_groups(self._managed, self._router.firewall)
+        self._managed.watch("parameters", self._apply_parameters)
         self._routes: Routes | None = None
         self._name = ROUTER
         self._retired = asyncio.Event()
@@ -73,6 +75,10 @@ class RouterService:
         if not stop.is_set():
             (self._directory.run / f"{self._name}.json").unlink(missing_ok=True)
         log.info("stopped")
+
+    def _apply_parameters(self, settings: Settings) -> None:
+        values = (settings or {}).get("cluster", {}).get("values", {})
+        self._router.restrict_tls(TlsPolicy.from_parameters(values))
 
     async def _listen(self) -> None:
         # This comes last in the start, because the port refuses clients between the next two steps.

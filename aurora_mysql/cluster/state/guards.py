@@ -39,12 +39,14 @@ class Guards:
         parameters: the values of the cluster's parameter group.
         forwards_writes: whether the cluster has local write forwarding enabled.
         omitted: descriptions of the guards that a copy does not inherit.
+        formulas: the text of the `parameters` that are formulas, which the copy's manager evaluates again.
     """
 
     rules: list[Rule] | None = None
     parameters: dict[str, Any] = field(default_factory=dict)
     forwards_writes: bool = False
     omitted: list[str] = field(default_factory=list)
+    formulas: dict[str, str] = field(default_factory=dict)
 
     def describe_kept(self) -> list[str]:
         """Return a description of each kind of guard that a copy inherits."""
@@ -74,7 +76,11 @@ def read_guards(directory: DataDir, root: RootKey | None, *, omit_settings: bool
     managed = ManagedSettings(directory, root)
     groups, parameters = managed.read(API_RULES), managed.read(_PARAMETERS) or {}
     omitted = [f"{place} of the configuration file" for place in _list_configured_guards(directory)]
-    omitted += [f"the parameter group of the instance {name}" for name in parameters.get("instances", ())]
+    omitted += [
+        f"the parameter group of the instance {name}"
+        for name, entry in parameters.get("instances", {}).items()
+        if entry.get("has_own_group", True)
+    ]
     if managed.read(IAM_SETTINGS) is not None:
         omitted.append("IAM authentication, so the copy refuses IAM logins")
     return Guards(
@@ -82,6 +88,7 @@ def read_guards(directory: DataDir, root: RootKey | None, *, omit_settings: bool
         parameters.get("cluster", {}).get("values", {}),
         parameters.get("forwards_writes", False),
         omitted if omit_settings else [],
+        parameters.get("cluster", {}).get("formulas", {}),
     )
 
 
@@ -106,6 +113,8 @@ def _list_configured_guards(directory: DataDir) -> Iterator[str]:
 def write_guards(directory: DataDir, root: RootKey | None, guards: Guards) -> None:
     """Replace the security group rules and the parameters of a cluster that is not running."""
     managed, cluster = ManagedSettings(directory, root), {"values": guards.parameters, "deferred": []}
+    if guards.formulas:
+        cluster["formulas"] = guards.formulas
     managed.write(API_RULES, None if guards.rules is None else {"rules": guards.rules})
     parameters = {"cluster": cluster, "instances": {}, "forwards_writes": guards.forwards_writes}
     managed.write(_PARAMETERS, parameters if guards.parameters or guards.forwards_writes else None)
@@ -142,4 +151,5 @@ def load_guards(path: Path) -> Guards | None:
 def parse_guards(values: Any) -> Guards:
     """Return the guards in decoded JSON. Raises ValueError, KeyError or TypeError."""
     rules = None if values["rules"] is None else [(str(net), int(a), int(b)) for net, a, b in values["rules"]]
-    return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]))
+    formulas = dict(values.get("formulas", {}))  # earlier releases don't write them
+    return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]), formulas)

@@ -70,6 +70,8 @@ class LockManager:
         self.sessions: WeakValueDictionary[int, LockingSession] = WeakValueDictionary()
         #: The functions that continue the waiting owners.
         self.on_woken: dict[int, Callable[[], None]] = {}
+        #: Called before a deadlock's victim is rolled back, with its statement if its session doesn't show that.
+        self.on_deadlock: Callable[[str], None] = lambda _: None
         #: The locks of LOCK TABLES that were granted at once, and those that had to wait.
         self.table_locks_immediate = self.table_locks_waited = 0
         #: The connection ids of the sessions that hold a WRITE lock from LOCK TABLES.
@@ -169,6 +171,7 @@ class LockManager:
             del self.on_woken[owner.id]
             session.lock_wait_s += time.perf_counter() - began_s
         if outcome == "deadlock":
+            self.on_deadlock("")
             raise mysql_error(deadlock_errno)
         if is_abandoned or outcome == "timeout":
             raise mysql_error(1317 if is_abandoned else 1205)

@@ -164,6 +164,8 @@ class NativeSession:
         self._apply(state)
         if left.failed is not None:
             session.lock_error = left.failed[0]
+            if session.lock_error == _DEADLOCK:
+                engine.locks.on_deadlock("")
             if session.lock_error == _DEADLOCK and ctx.transaction is not None:
                 ctx.transaction.roll_back_without_waiting()
                 ctx.transaction = None

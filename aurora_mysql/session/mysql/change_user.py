@@ -34,6 +34,7 @@ async def change_user(handler: ResponseWriter, statements: PreparedStatements, p
     try:
         request = parse_change_user(payload, handler.capabilities, handler.collation_id)
         request.capabilities = handler.capabilities
+        request.collation_id = server.services.logins.choose_collation_id(request.collation_id)
         user = await server.authenticator.login(
             connection, request, connection.scramble, connection.peer_host, host, new_exchange=True
         )

@@ -55,7 +55,9 @@ async def _open_session(
 ) -> CommandHandler:
     server = connection.server
     host = display_host(connection.peer_host)
+    request.collation_id = server.services.logins.choose_collation_id(request.collation_id)
     try:
+        _check_tls(connection)
         if server.settings.require_secure_transport and not (connection.secure or connection.is_unix_socket):
             raise mysql_error(3159)
         user = await server.authenticator.login(connection, request, connection.scramble, connection.peer_host, host)
@@ -78,6 +80,13 @@ async def _open_session(
         handler.end()
         raise
     return handler
+
+
+def _check_tls(connection: Channel) -> None:
+    """Raise 1043 if the TLS policy forbids the connection. A router of an earlier release doesn't follow the policy."""
+    context = connection.server.tls_context
+    if connection.secure and context is not None and not context.policy.allows(*connection.tls_details):
+        raise mysql_error(1043)
 
 
 def _count_refusal(connection: Channel, error: MySQLError) -> None:

@@ -416,6 +416,8 @@ class NativeSession:
         """Answer a statement whose lock wait has ended with an error, and roll its transaction back if MySQL would."""
         ctx = self._handler.ctx
         ctx.warnings.clear()
+        if errno == 1213:
+            self._services.engine.locks.on_deadlock(expand_record(NativeRecord(*record)).sql)
         if ctx.transaction is not None and (
             errno == 1213 or (errno == 1205 and rolls_back_on_timeout(self._services, ctx))
         ):

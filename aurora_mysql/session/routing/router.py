@@ -16,6 +16,7 @@ from aurora_mysql.session.routing.routes import Routes
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import HandshakeLimiter, TlsContext
+from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 from aurora_mysql.util.addresses import format_endpoint, listen_arguments
 from aurora_mysql.util.threads import ThreadPool
 
@@ -59,6 +60,9 @@ class Router:
     @property
     def tls_context(self) -> TlsContext | None:
         return self._certificate.context
+
+    def restrict_tls(self, policy: TlsPolicy) -> None:
+        self._certificate.restrict(policy)
 
     async def listen(self, host: str, port: int) -> int:
         """Accept clients, and return the port. Raises OSError if the address is in use or not local."""

@@ -22,6 +22,7 @@ from aurora_mysql.sql.admin.accounts import (
     parse_account_list,
     schema_plan,
 )
+from aurora_mysql.sql.admin.password_history import ReusePolicy
 from aurora_mysql.sql.admin.roles import check_role_admin, parse_role_selector, refuse_mandatory, with_default_roles
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -126,8 +127,15 @@ def _apply_credentials(user: User, spec: _Spec, default_plugin: str) -> User:
     return dataclasses.replace(user, plugin=plugin) if spec.plugin else user
 
 
-def _apply_statement(user: User, spec: _Spec, default_plugin: str, options: AccountOptions) -> User:
+def _read_reuse_policy(plan_ctx: PlanContext) -> ReusePolicy:
+    get = plan_ctx.services.variables.get
+    return ReusePolicy(get("password_history", plan_ctx.ctx), get("password_reuse_interval", plan_ctx.ctx))
+
+
+def _apply_statement(user: User, spec: _Spec, default_plugin: str, options: AccountOptions, reuse: ReusePolicy) -> User:
     """Apply credentials and options. A password of unknown age, as in a new account, starts to age now."""
+    if spec.password is not None:
+        user = reuse.remember(user, spec.password, int(time.time()))
     if spec.password is not None or spec.auth_string is not None or not read_controls(user).password_changed_s:
         user = with_controls(user, password_changed_s=int(time.time()))
     return options.apply(_apply_credentials(user, spec, default_plugin))
@@ -141,6 +149,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     options = parse_account_options(cur)
     cur.expect_end()
     default_plugin = str(plan_ctx.services.variables.get("default_authentication_plugin", plan_ctx.ctx))
+    reuse = _read_reuse_policy(plan_ctx)
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [spec.name for spec in specs if spec.name in catalog.users]
@@ -150,7 +159,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             ctx.warn("Note", 3163, mysql_error(3163, user, host).message)
         check_definers(catalog, ctx, "CREATE USER", [spec.name for spec in specs if spec.name not in existing])
         users: dict[Account, User | None] = {
-            spec.name: _apply_statement(User(*spec.name, plugin=default_plugin), spec, default_plugin, options)
+            spec.name: _apply_statement(User(*spec.name, plugin=default_plugin), spec, default_plugin, options, reuse)
             for spec in specs
             if spec.name not in existing
         }
@@ -173,6 +182,7 @@ def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     elif not own[0]:
         raise mysql_error(1131)
     default_plugin = str(plan_ctx.services.variables.get("default_authentication_plugin", plan_ctx.ctx))
+    reuse = _read_reuse_policy(plan_ctx)
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         check_system_accounts(catalog, ctx, [spec.name for spec in specs])
@@ -180,7 +190,7 @@ def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if missing and not lenient:
             raise mysql_error(1396, "ALTER USER", accounts_text(missing))
         users: dict[Account, User | None] = {
-            spec.name: _apply_statement(catalog.users[spec.name], spec, default_plugin, options)
+            spec.name: _apply_statement(catalog.users[spec.name], spec, default_plugin, options, reuse)
             for spec in specs
             if spec.name in catalog.users
         }
@@ -205,13 +215,14 @@ def plan_set_password(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_op("=")
     spec = _Spec(name, password=cur.expect_string())
     cur.expect_end()
+    reuse = _read_reuse_policy(plan_ctx)
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta:
         check_system_accounts(catalog, ctx, [name])
         if name not in catalog.users:
             raise mysql_error(1133)
         user = catalog.users[name]
-        return CatalogDelta(users={name: _apply_statement(user, spec, user.plugin, AccountOptions())})
+        return CatalogDelta(users={name: _apply_statement(user, spec, user.plugin, AccountOptions(), reuse)})
 
     return schema_plan(plan_ctx, delta)
 

@@ -719,6 +719,8 @@ def finish_translation(
     selects: SelectTranslator, query: Query, *, for_rows: bool = False, locks: LockRules | None = None
 ) -> SelectSql:
     builder, plan_ctx, lock_plan = selects.builder, selects.builder.plan_ctx, None
+    if plan_ctx.bound_queries is not None:
+        plan_ctx.bound_queries.append((query.bound, selects.planner))
     if locks is not None:
         assigned = locks.assign(query.bound, builder.table_sources)
         lock_plan = LockPlan(query.bound, assigned, len(plan_ctx.params), plan_ctx.settings.tzinfo)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DAY_S, UNBOUNDED, has_password_expired, read_controls
+from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_collation
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import mysql_error
 
@@ -42,6 +43,13 @@ class LoginControls:
     @property
     def init_sql(self) -> str:
         return str(self._get_global("init_connect") or "")
+
+    def choose_collation_id(self, requested_id: int) -> int:
+        """Return the collation that a session starts with, given the one in the client's handshake."""
+        if not self._get_global("skip_character_set_client_handshake"):
+            return requested_id
+        collation = get_collation(self._get_global("collation_server"))
+        return requested_id if collation.charset in WIDE_CHARSETS else collation.id
 
     def has_password_expired(self, user: User) -> bool:
         return has_password_expired(user, self._get_global("default_password_lifetime"), self.clock())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, TypeVar, runtime_checkable
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
@@ -57,6 +57,7 @@ class PlanContext:
         rewrites_literals: `params` differ from the literals of the SQL text in sign or order.
         stores_values: the query's values are stored or computed with, so quotients keep digits that clients don't see.
         assigned_variables: the user variables that may change between planning and the moment they are read.
+        bound_queries: if it is a list, it receives the bound trees of the statement's queries, with their planners.
     """
 
     catalog: Catalog
@@ -81,6 +82,9 @@ class PlanContext:
     rewrites_literals: bool = False
     stores_values: bool = False
     assigned_variables: set[str] = field(default_factory=set)
+    bound_queries: list[tuple[Any, Any]] | None = field(default=None, kw_only=True)
+    #: A query of `bound_queries` reads a whole table or index.
+    scans_table: bool = field(default=False, kw_only=True)
 
     @property
     def settings(self) -> SessionSettings:

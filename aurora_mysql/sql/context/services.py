@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.replica_control import ReplicaControl
     from aurora_mysql.sql.context.session import RowFunction, SessionContext
     from aurora_mysql.sql.context.system_variables import SystemVariables
+    from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
     from aurora_mysql.sql.parse.tokens.statement import Statement
     from aurora_mysql.sql.result import Result
 
@@ -54,6 +55,10 @@ class Certificate(Protocol):
 
     @property
     def context(self) -> object | None: ...
+
+    def restrict(self, policy: TlsPolicy) -> None:
+        """Apply a policy to new connections."""
+        ...
 
     async def reload(self) -> None:
         """Read the certificate's files again. Raises ConfigError if they cannot be used."""

@@ -85,6 +85,7 @@ class StatementRecord(NamedTuple):
         privileges: the privileges that the statement's plans required, including those of stored programs.
         python_reason: why the native core did not run the statement, or None if it did.
         duckdb_reason: why DuckDB ran a part of the statement, or None if it didn't.
+        scans_table: its plan reads a whole table or index. Always False without `log_queries_not_using_indexes`.
     """
 
     connection_id: int
@@ -109,6 +110,7 @@ class StatementRecord(NamedTuple):
     privileges: Collection[Privilege] = ()
     python_reason: PythonReason | None = None
     duckdb_reason: DuckDbReason | None = None
+    scans_table: bool = False
 
     @property
     def type(self) -> str:
@@ -199,6 +201,7 @@ class RunningStatement:
     errno: int = 0
     warnings: int = 0
     has_committed: bool = False
+    scans_table: bool = False
 
 
 class StatementFacts(NamedTuple):
@@ -207,3 +210,4 @@ class StatementFacts(NamedTuple):
     shape: StatementShape
     engine: str
     privileges: frozenset[Privilege]
+    scans_table: bool = False

@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variable_rules import check_changeable, is_in_transaction
 from aurora_mysql.sql.context.variables.log_variables import split_list
-from aurora_mysql.sql.context.variables.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import IGNORED, READ_CONSISTENCY, VARIABLES, Effect
 from aurora_mysql.sql.context.variables.variable_values import Warn, validate_value
 from aurora_mysql.sql.result import Value
 
@@ -27,6 +27,7 @@ log = logging.getLogger(__name__)
 #: Marks the settings of mysql.rds_set_configuration among the catalog's persisted variables.
 RDS_SETTING_PREFIX = "rds:"
 RETENTION_KEY = RDS_SETTING_PREFIX + "binlog retention hours"
+_CHARSET_PAIRS = {"character_set_server", "collation_server", "character_set_connection", "collation_connection"}
 _DIAGNOSTIC_COUNTS = ("warning_count", "error_count")
 
 
@@ -86,7 +87,9 @@ class SystemVariables:
             "read_only": lambda: not cluster.is_writer() or engine.write_guard is not None,
             "binlog_expire_logs_seconds": self.get_binlog_retention_s,
             "mandatory_roles": lambda: engine.catalog.globals.get("mandatory_roles", ""),
-            "innodb_buffer_pool_size": lambda: engine.options.row_store_bytes,
+            "innodb_buffer_pool_size": lambda: self._parameters.get(
+                "innodb_buffer_pool_size", engine.options.row_store_bytes
+            ),
             "aurora_duckdb_memory_limit": lambda: engine.options.memory_limit_bytes,
             "aurora_duckdb_threads": lambda: engine.options.duckdb_threads,
         }
@@ -113,6 +116,10 @@ class SystemVariables:
             parameters = {"log_bin": parameters["binlog_format"] != "OFF", **parameters}
         if parameters.get("super_read_only"):
             parameters = {**parameters, "read_only": True}
+        if parameters.get("character_set_client_handshake") is False:
+            parameters = {**parameters, "skip_character_set_client_handshake": True}
+        for name in parameters.keys() & _CHARSET_PAIRS:
+            parameters = {**_with_dependent(name, parameters[name]), **parameters}
         previous, self._parameters = self._parameters, parameters
         for name in (previous.keys() | parameters.keys()) & VARIABLES.keys():
             if previous.get(name) != parameters.get(name) and name not in self._persisted:
@@ -213,7 +220,7 @@ class SystemVariables:
         if isinstance(variable.default, bool | str):
             return True
         # An integer beyond 2**63 is unsigned.
-        return isinstance(variable.default, int) and (variable.high < 2**63 or not variable.dynamic)
+        return isinstance(variable.default, int) and (variable.high < 2**63 or variable.effect is Effect.READ_ONLY)
 
     def _value(self, name: str, ctx: SessionContext, scope: str | None) -> Value:
         if name in self._computed:

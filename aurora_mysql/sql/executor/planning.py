@@ -29,6 +29,7 @@ from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fo
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.select.explain.traditional import scans_table
 from aurora_mysql.sql.transactions import statements
 
 #: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
@@ -92,6 +93,7 @@ class Planning:
             statements.reads_lock(self._services, ctx),
             ctx.locks_program_reads,
             self._services.variables.global_value("ngram_token_size"),
+            self._services.variables.global_value("log_queries_not_using_indexes"),
         )
 
     def _invalidate(self) -> None:
@@ -217,7 +219,7 @@ class Planning:
     def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
         if key is None or plan_ctx.single_use:
-            return CachedPlan(plan, plan_ctx.needs.collect(), follows_text=not plan_ctx.single_use)
+            return CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use, scans_table=plan_ctx.scans_table)
         headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
         if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
             # Adapting the columns to each execution would take time for every item of a long list.
@@ -226,6 +228,7 @@ class Planning:
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
         cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.rewrites_literals, headings=headings)
         cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
+        cached.scans_table = plan_ctx.scans_table
         cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling
@@ -237,9 +240,12 @@ class Planning:
     def context(self, ctx: SessionContext, text: str, params: Sequence[Value]) -> PlanContext:
         """Return a planning context for the statement `text`."""
         catalog = ctx.overlay_temporary_tables(self._engine.catalog)
-        return PlanContext(
+        plan_ctx = PlanContext(
             catalog, ctx.database, ctx, self._engine, self._services, text, params, needs=RequiredPrivileges()
         )
+        if self._services.variables.global_value("log_queries_not_using_indexes"):
+            plan_ctx.bound_queries = []
+        return plan_ctx
 
     def check_privileges(self, ctx: SessionContext, cached: CachedPlan) -> None:
         """Raise 1142 or a similar error if the session's user or a view's definer lacks a required privilege.
@@ -247,6 +253,8 @@ class Planning:
         The privileges also go into the statement's record, where they identify the tables that it uses. An XA
         transaction that is no longer active may use none (1399).
         """
+        if cached.scans_table and ctx.running is not None:
+            ctx.running.scans_table = True
         if not cached.needs:
             return
         if ctx.xa is not None and any(uses_tables(required.privileges) for required in cached.needs):
@@ -278,6 +286,9 @@ def _build_plan(shape: Fingerprint | None, statement: Statement, plan_ctx: PlanC
         plan_ctx.inlined_params = None if plan_ctx.single_use else set()
         with plan_ctx.planning():
             plan = plan_parameterized(shape, statement, plan_ctx)
+            queries, plan_ctx.bound_queries = plan_ctx.bound_queries, None
+            if queries:
+                plan_ctx.scans_table = any(scans_table(*query) for query in queries)
     if plan.cacheable and not plan_ctx.single_use:
         plan_ctx.plan_bytes = detach_and_measure(
             plan, plan_ctx.pinned_params | (plan_ctx.inlined_params or set()), plan_ctx.services

@@ -26,7 +26,7 @@ def innodb_status(services: InstanceServices) -> str:
     if deadlock is not None:
         lines += [*_heading("LATEST DETECTED DEADLOCK"), _format_timestamp(deadlock.time_s)]
         for number, request in enumerate(deadlock.cycle, 1):
-            lines.append(f"*** ({number}) TRANSACTION {request.owner_id} WAITING FOR {_describe_lock(engine, request)}")
+            lines.append(f"*** ({number}) TRANSACTION {request.owner_id} WAITING FOR {describe_lock(engine, request)}")
         victim = [request.owner_id for request in deadlock.cycle].index(deadlock.victim_id) + 1
         lines.append(f"*** WE ROLL BACK TRANSACTION ({victim})")
     lines += [*_heading("TRANSACTIONS"), f"Trx id counter {engine.locks.native.allocate_owner_id() + 1}"]
@@ -67,15 +67,15 @@ def _transaction_lines(engine: Engine) -> Iterator[str]:
         if session.shown_info:
             yield str(session.shown_info)
         if request is not None:
-            yield f"------- TRX HAS BEEN WAITING FOR {_describe_lock(engine, request)}"
+            yield f"------- TRX HAS BEEN WAITING FOR {describe_lock(engine, request)}"
             yield "------------------"
 
 
-def _describe_lock(engine: Engine, request: LockEntry) -> str:
+def describe_lock(engine: Engine, request: LockEntry, *, shows_key: bool = True) -> str:
     table, _, index, data = describe_resource(request.resource, engine.catalog)
     kind = _LOCK_KINDS.get(request.resource[0], "lock")
     where = "" if table is None else f" of table `{table.database}`.`{table.name}`"
-    where += (f" index {index}" if index else "") + (f" key {data}" if data else "")
+    where += (f" index {index}" if index else "") + (f" key {data}" if data and shows_key else "")
     return f"{kind}{where} mode {name_mode(request)}"
 
 

@@ -124,6 +124,8 @@ def _warnings(kind: str) -> Callable[[TokenCursor, PlanContext, str], Plan]:
 
 
 def _databases(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+    if plan_ctx.services.variables.get("skip_show_database", plan_ctx.ctx):
+        plan_ctx.require("SHOW DATABASES")
     column_name = "Database"
     token = cur.peek()
     following = cur.peek(1)

@@ -13,8 +13,10 @@ import pytest
 from cryptography import x509
 
 from aurora_mysql.session import server_certificate, tls
+from aurora_mysql.session.mysql.packet_channel import PacketChannel
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 from tests.support.accounts import Accounts
 from tests.support.cluster import wait_for
 from tests.support.fake_sql import FakeServer
@@ -87,6 +89,28 @@ def test_a_running_server_renews_its_generated_certificate(tmp_path: Path) -> No
     try:
         wait_for(lambda: server.services.certificate.validity[1] > first_expiry, 30, "the renewal")
         connect_verified(server, tmp_path / "server-cert.pem").close()
+    finally:
+        server.close()
+
+
+def test_a_reload_keeps_the_policy(tmp_path: Path) -> None:
+    with ThreadPoolExecutor(1) as pool:
+        certificate = ServerCertificate(ServerOptions(tmp_path), pool)
+        certificate.restrict(TlsPolicy(versions=("TLSv1.3",)))
+        asyncio.run(certificate.reload())
+    assert certificate.context.openssl.minimum_version == ssl.TLSVersion.TLSv1_3
+
+
+def test_a_login_is_refused_if_a_router_has_not_followed_the_policy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server = FakeServer(tmp_path)
+    try:
+        server.services.certificate.restrict(TlsPolicy(versions=("TLSv1.3",)))
+        connect_verified(server, tmp_path / "server-cert.pem").close()
+        monkeypatch.setattr(PacketChannel, "tls_details", ("TLSv1.2", "ECDHE-ECDSA-AES128-GCM-SHA256"))
+        with pytest.raises(pymysql.MySQLError, match="1043"):
+            connect_verified(server, tmp_path / "server-cert.pem")
     finally:
         server.close()
 

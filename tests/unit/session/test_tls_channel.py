@@ -7,6 +7,7 @@ import random
 import socket
 import ssl
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ import pytest
 from aurora_mysql.session.client_hello import requests_small_records
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import TlsChannel, TlsContext, server_context
+from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 from tests.support.skips import needs_programs
 
 VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
@@ -72,6 +74,29 @@ def run_openssl(directory: Path, arguments: str) -> None:
 @pytest.fixture
 def context(tmp_path: Path) -> TlsContext:
     return load(ServerOptions(tmp_path, secrets_key=b"encrypts the generated key"))
+
+
+def test_a_policy_limits_the_versions_until_it_is_lifted(context: TlsContext) -> None:
+    context = context.restrict(TlsPolicy(versions=("TLSv1.2",)))
+    assert Link(context, create_client()).connect().channel.version == "TLSv1.2"
+    context = context.restrict(TlsPolicy(versions=("TLSv1.3",)))
+    assert Link(context, create_client()).connect().channel.native is not None
+    with pytest.raises(ssl.SSLError):
+        Link(context, create_client(ssl.TLSVersion.TLSv1_2)).connect()
+    context = context.restrict(TlsPolicy())
+    assert [Link(context, create_client(one)).connect().channel.version for one in VERSIONS] == ["TLSv1.2", "TLSv1.3"]
+
+
+def test_a_policy_limits_the_ciphers_of_both_libraries(context: TlsContext) -> None:
+    cipher, suite = "ECDHE-ECDSA-CHACHA20-POLY1305", "TLS_AES_128_GCM_SHA256"
+    context = context.restrict(TlsPolicy(ciphers=(cipher,), suites=(suite,)))
+    assert [Link(context, create_client(one)).connect().client.cipher()[0] for one in VERSIONS] == [cipher, suite]
+    other = create_client(ssl.TLSVersion.TLSv1_2)
+    other.set_ciphers("ECDHE-ECDSA-AES128-GCM-SHA256")
+    with pytest.raises(ssl.SSLError):
+        Link(context, other).connect()
+    with pytest.raises(ssl.SSLError, match=r"doesn't allow TLSv1\.3 with TLS_AES_256"):
+        Link(replace(context, native=None), create_client()).connect()
 
 
 @pytest.mark.parametrize("version", VERSIONS)

@@ -12,12 +12,15 @@ from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import remove_tags
 from aurora_mysql.manager.services.parameter_groups.definitions import (
+    CLUSTER_ONLY,
     PARAMETERS,
     check_name,
     describe_default,
+    get_variable_name,
     parse_value,
 )
 from aurora_mysql.manager.services.parameter_groups.delivery import derive_settings
+from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.parameter_groups.groups import (
     CLUSTER_GROUPS,
     INSTANCE_GROUPS,
@@ -88,7 +91,7 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
         raise InvalidParameter(f"Source must be one of {', '.join(_SOURCES)}.")
     changed = kind.find(call.manager.document, _get_name(kind, call))["parameters"]
     parameters = []
-    for name in _filter_names(call.params):
+    for name in _filter_names(kind, call.params):
         parameter = describe_default(name)
         if entry := changed.get(name):
             parameter |= {"ParameterValue": entry["text"], "Source": "user", "ApplyMethod": entry["method"]}
@@ -97,9 +100,9 @@ async def describe_parameters(kind: GroupKind, call: Call) -> Params:
     return paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
 
 
-async def describe_engine_defaults(call: Call) -> Params:
+async def describe_engine_defaults(kind: GroupKind, call: Call) -> Params:
     family = _check_family(call.params)
-    parameters = [describe_default(name) for name in _filter_names(call.params)]
+    parameters = [describe_default(name) for name in _filter_names(kind, call.params)]
     page = paginate(call.params, "Parameters", parameters, by_members("ParameterName"))
     return {"EngineDefaults": {"DBParameterGroupFamily": family, **page}}
 
@@ -114,8 +117,12 @@ async def modify_group(kind: GroupKind, call: Call) -> Params:
             variable, text = check_name(parameter.get("ParameterName", "")), parameter.get("ParameterValue")
             if text is None:
                 raise InvalidParameter(f"The parameter {variable} needs a ParameterValue.")
+            if not _has_parameter(kind, variable):
+                raise InvalidParameter(f"Only a DB cluster parameter group can set {variable}.")
+            value = parse_value(variable, text, build_inputs())
+            _remove_variable(record, get_variable_name(variable))
             method = _set_apply_method(record, variable, parameter)
-            record["parameters"][variable] = {"text": text, "value": parse_value(variable, text), "method": method}
+            record["parameters"][variable] = {"text": text, "value": value, "method": method}
         _record_change(kind, document, name)
     return {kind.name_member: name}
 
@@ -134,6 +141,18 @@ async def reset_group(kind: GroupKind, call: Call) -> Params:
             record["parameters"].pop(variable, None)
         _record_change(kind, document, name)
     return {kind.name_member: name}
+
+
+def _has_parameter(kind: GroupKind, name: str) -> bool:
+    return kind is CLUSTER_GROUPS or name not in CLUSTER_ONLY
+
+
+def _remove_variable(record: Record, variable: str) -> None:
+    """Remove a variable under each of its names, so that a group never has two values for it."""
+    record["parameters"] = {
+        name: it for name, it in record["parameters"].items() if get_variable_name(name) != variable
+    }
+    record["deferred"] = [name for name in record["deferred"] if get_variable_name(name) != variable]
 
 
 def _set_apply_method(record: Record, variable: str, parameter: Params) -> str:
@@ -167,11 +186,12 @@ def _check_family(params: Params) -> str:
     return family
 
 
-def _filter_names(params: Params) -> Iterable[str]:
+def _filter_names(kind: GroupKind, params: Params) -> Iterable[str]:
     filters = params.get("Filters", ())
     if any(item["Name"] != "parameter-name" for item in filters):
         raise InvalidParameter("The only supported filter is parameter-name.")
-    return [name for name in PARAMETERS if all(name in item["Values"] for item in filters)]
+    names = (name for name in PARAMETERS if _has_parameter(kind, name))
+    return [name for name in names if all(name in item["Values"] for item in filters)]
 
 
 def _describe(kind: GroupKind, call: Call, name: str, record: Record) -> Params:
@@ -198,10 +218,12 @@ def _register(kind: GroupKind) -> None:
     add(f"Modify{shape}", modify_group, name, "Parameters")
     add(f"Reset{shape}", reset_group, name, "Parameters ResetAllParameters")
     add(f"Delete{shape}", delete_group, name, "")
+    defaults = f"DescribeEngineDefault{kind.noun.removeprefix('DB')}Parameters"
+    SERVICE.action(defaults, "DBParameterGroupFamily Filters MaxRecords Marker")(
+        partial(describe_engine_defaults, kind)
+    )
     RESOURCE_KINDS[kind.arn_kind] = ResourceKind(kind.exists, "DBParameterGroupNotFoundFault")
 
 
 _register(CLUSTER_GROUPS)
 _register(INSTANCE_GROUPS)
-for _action in ("DescribeEngineDefaultClusterParameters", "DescribeEngineDefaultParameters"):
-    SERVICE.action(_action, "DBParameterGroupFamily Filters MaxRecords Marker")(describe_engine_defaults)

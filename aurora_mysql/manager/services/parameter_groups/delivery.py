@@ -9,6 +9,9 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager, Params
+from aurora_mysql.manager.services.parameter_groups.definitions import get_variable_name, has_formula, parse_value
+from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
+from aurora_mysql.manager.services.parameter_groups.formulas import Inputs
 from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, INSTANCE_GROUPS, is_default_group
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.records import list_instances
@@ -22,15 +25,19 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     """Return the managed settings `parameters`. An instance's group overrides the cluster's."""
     document = manager.document
     shared = CLUSTER_GROUPS.find(document, CLUSTER_GROUPS.get_name(cluster.attributes))
-    instances = {
-        record["attributes"]["DBInstanceIdentifier"]: _merge(shared, INSTANCE_GROUPS.find(document, name))
-        for record in list_instances(document, cluster.identifier)
-        if not is_default_group(name := INSTANCE_GROUPS.get_name(record["attributes"]))
-    }
+    common = _merge(build_inputs(cluster=cluster.attributes), shared)
+    instances = {}
+    for record in list_instances(document, cluster.identifier):
+        attributes = record["attributes"]
+        is_default = is_default_group(name := INSTANCE_GROUPS.get_name(attributes))
+        if "formulas" in common or not is_default:
+            inputs = build_inputs(attributes["DBInstanceClass"], cluster.attributes)
+            entry = _merge(inputs, shared, INSTANCE_GROUPS.find(document, name))
+            instances[attributes["DBInstanceIdentifier"]] = entry | ({"has_own_group": False} if is_default else {})
     forwards_writes = cluster.attributes.get("LocalWriteForwardingStatus") == "enabled"
     if not (instances or forwards_writes or shared["parameters"] or shared["deferred"]):
         return None
-    return {"cluster": _merge(shared), "instances": instances, "forwards_writes": forwards_writes}
+    return {"cluster": common, "instances": instances, "forwards_writes": forwards_writes}
 
 
 def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
@@ -40,13 +47,18 @@ def is_audit_upload_enabled(manager: Manager, cluster: ClusterRef) -> bool:
     return any(entry["values"].get("server_audit_logs_upload") for entry in entries)
 
 
-def _merge(*groups: hooks.Record) -> dict[str, Any]:
-    values: dict[str, Any] = {}
+def _merge(inputs: Inputs, *groups: hooks.Record) -> dict[str, Any]:
+    """Return an entry of the settings. Instances get only results; the `formulas` are for copies of the cluster."""
+    entries: dict[str, hooks.Record] = {}
     deferred: set[str] = set()
     for group in groups:
-        values |= {name: entry["value"] for name, entry in group["parameters"].items()}
-        deferred = (deferred - group["parameters"].keys()) | set(group["deferred"])
-    return {"values": values, "deferred": sorted(deferred)}
+        own = {get_variable_name(name): entry for name, entry in group["parameters"].items()}
+        entries |= own
+        deferred = (deferred - own.keys()) | set(map(get_variable_name, group["deferred"]))
+    formulas = {name: entry["text"] for name, entry in entries.items() if has_formula(name, entry["text"])}
+    values = {name: entry["value"] for name, entry in entries.items()}
+    values |= {name: parse_value(name, text, inputs) for name, text in formulas.items()}
+    return {"values": values, "deferred": sorted(deferred)} | ({"formulas": formulas} if formulas else {})
 
 
 def _check_cluster(change: hooks.Change) -> None:
@@ -70,7 +82,7 @@ async def _fetch_status(cluster: ClusterRef, instance: str, group: hooks.Record)
     except ControlError as error:
         log.debug("%s did not report its pending parameters: %s", instance, error)
         return "applying"
-    return "pending-reboot" if set(pending) & set(group["deferred"]) else "in-sync"
+    return "pending-reboot" if set(pending) & set(map(get_variable_name, group["deferred"])) else "in-sync"
 
 
 async def _view_cluster(manager: Manager, cluster: ClusterRef, description: Params) -> None:

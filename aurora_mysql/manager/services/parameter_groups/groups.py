@@ -1,8 +1,8 @@
 """The two kinds of parameter groups, and their records.
 
 A record has `description`, perhaps `family`, `parameters` (by name: the given `text`, the variable's `value` and the
-`method`), and `deferred`: the names whose last change or reset waits for a reboot. The default groups have
-no stored record.
+`method`), and `deferred`: the names whose last change or reset waits for a reboot. The `value` of a formula is only for
+managers of earlier releases. The default groups have no stored record.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from typing import Any
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.parameter_groups.definitions import format_value, has_formula, parse_value
+from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_inputs
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.engines import FAMILIES, MYSQL_FAMILY
 from aurora_mysql.manager.services.rds.hooks import DEFAULT_PARAMETER_GROUP, Record
@@ -89,10 +91,12 @@ INSTANCE_GROUPS = GroupKind("DB", "pg", "rds.parameter_groups", INSTANCES, _get_
 
 
 def _add_cluster_group(document: Document, name: str, description: str, values: Mapping[str, Any]) -> None:
+    """Add a group with the `values` of variables. The text of a formula may stand for a value."""
     group = document[CLUSTER_GROUPS.table][name] = build_record(description)
     for variable, value in values.items():
-        text = str(int(value) if isinstance(value, bool) else value)
-        group["parameters"][variable] = {"text": text, "value": value, "method": "immediate"}
+        text = format_value(value)
+        stored = parse_value(variable, text, build_inputs()) if has_formula(variable, text) else value
+        group["parameters"][variable] = {"text": text, "value": stored, "method": "immediate"}
 
 
 hooks.GROUP_BUILDERS["cluster-pg"] = _add_cluster_group

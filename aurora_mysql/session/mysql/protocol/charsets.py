@@ -41,7 +41,11 @@ def charset_of_collation(collation_id: int) -> ClientCharset:
         charset = str(collation.charset.name)
         name = str(collation.name)
     except (ValueError, KeyError):
-        return DEFAULT_CHARSET
+        # The library lacks the collations whose ids don't fit a handshake's byte.
+        found = next((one for one in COLLATIONS.values() if one.id == collation_id), None)
+        if found is None:
+            return DEFAULT_CHARSET
+        charset, name = found.charset, found.name
     codec = CODECS.get(charset)
     if codec is None:
         return DEFAULT_CHARSET

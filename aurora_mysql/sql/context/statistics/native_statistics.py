@@ -38,10 +38,11 @@ def expand_record(native: NativeRecord, errno: int = 0) -> StatementRecord:
     client: Client = native.client.client
     source = native.source
     command, sql, params = ("Query", source, ()) if isinstance(source, str) else ("Execute", tag.sql, source)
-    shape, engine, privileges = tag.facts
+    shape, engine, privileges, scans_table = tag.facts
     return StatementRecord(
         *client, command, sql, params, shape, time.time() - native.age_s, native.latency_s, native.lock_wait_s,
         native.rows_sent, 0 if errno else native.rows_affected, 0, errno, len(tag.warnings), engine, 0, privileges,
+        None, None, scans_table,
     )  # fmt: skip
 
 

@@ -131,6 +131,7 @@ class StatementRecorder:
             running.privileges,
             python_reason,
             duckdb_reason,
+            running.scans_table,
         )
         self._publish(record, consumers)
 

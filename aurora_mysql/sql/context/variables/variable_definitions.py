@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Literal
 
 from aurora_mysql import AURORA_VERSION, __version__
+from aurora_mysql.sql.context.variables.group_variables import TUNING, UNCHANGEABLE
 from aurora_mysql.sql.context.variables.read_only_variables import FIXED
+from aurora_mysql.sql.context.variables.tls_policy import OFFERED
 
 Scope = Literal["global", "session", "both"]
 
@@ -21,6 +24,8 @@ ALWAYS_PERSISTED = (
     "log_bin", "server_id", "gtid_mode", "binlog_row_metadata", "binlog_expire_logs_seconds", "max_binlog_size",
     *SERVER_MODES, "mandatory_roles",
 )  # fmt: skip
+#: The number of earlier passwords that an account remembers at most.
+MAX_PASSWORD_HISTORY = 256
 DEFAULT_SQL_MODE = (
     "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO,"
     "NO_ENGINE_SUBSTITUTION"
@@ -45,7 +50,7 @@ class Effect(Enum):
     HARMLESS = auto()
     #: The value would change MySQL's behaviour but doesn't change ours, so SET warns unless it assigns the default.
     IGNORED = auto()
-    #: Any other value than the default would break clients if it were ignored, so SET refuses it.
+    #: Any other value than the default would break clients or change results if it were ignored, so it is refused.
     DEFAULT_ONLY = auto()
     READ_ONLY = auto()
 
@@ -63,11 +68,22 @@ class Variable:
     low: int = 0
     high: int = 2**64 - 1
     choices: tuple[str, ...] = ()
+    #: Only a parameter group can set it.
+    is_static: bool = False
 
     @property
     def dynamic(self) -> bool:
         """True if SET can change the variable."""
-        return self.effect is not Effect.READ_ONLY
+        return self.effect is not Effect.READ_ONLY and not self.is_static
+
+
+def define_static(effect: Effect, table: Mapping[str, Mapping[str, Any]]) -> dict[str, Variable]:
+    """Return global variables that only a parameter group can set, from the other fields of each."""
+    return {name: Variable(effect, scope="global", is_static=True, **fields) for name, fields in table.items()}
+
+
+def _static(default: Any) -> Variable:
+    return Variable(APPLIED, default, "global", is_static=True)
 
 
 def _fixed(default: Any, scope: Scope = "global") -> Variable:
@@ -87,7 +103,6 @@ VARIABLES: dict[str, Variable] = {
     "gtid_executed": _fixed(""),
     "gtid_purged": Variable(APPLIED, "", "global"),
     "enforce_gtid_consistency": Variable(HARMLESS, "OFF", "global", choices=("OFF", "ON", "WARN")),
-    "binlog_checksum": _fixed("CRC32"),
     "binlog_row_metadata": Variable(APPLIED, "MINIMAL", "global", choices=("MINIMAL", "FULL")),
     "binlog_expire_logs_seconds": _number(APPLIED, 30 * 86_400, 0, 2**32 - 1, "global"),
     "max_binlog_size": _number(APPLIED, 128 << 20, 4096, 1 << 30, "global"),
@@ -101,7 +116,6 @@ VARIABLES: dict[str, Variable] = {
     "aurora_version": _fixed(AURORA_VERSION),
     "protocol_version": _fixed(10),
     "license": _fixed("Apache-2.0"),
-    "lower_case_table_names": _fixed(0),
     "lower_case_file_system": _fixed(False),
     "system_time_zone": _fixed("UTC"),
     "secure_file_priv": _fixed(None),
@@ -113,23 +127,25 @@ VARIABLES: dict[str, Variable] = {
     "have_query_cache": _fixed("NO"),
     "have_profiling": _fixed("NO"),
     "performance_schema": Variable(APPLIED, True, "global"),
-    "performance_schema_digests_size": _fixed(10_000),
-    "performance_schema_max_digest_length": _fixed(1024),
-    "performance_schema_max_digest_sample_age": _fixed(60),
-    "performance_schema_max_sql_text_length": _fixed(1024),
-    "max_digest_length": _fixed(1024),
     "character_set_system": _fixed("utf8mb3"),
     "character_sets_dir": _fixed(""),
     "innodb_page_size": _fixed(16384),
     "innodb_version": _fixed(SERVER_VERSION),
-    "innodb_autoinc_lock_mode": _fixed(2),
     "explicit_defaults_for_timestamp": Variable(APPLIED, True),
     "default_authentication_plugin": _fixed("caching_sha2_password"),
     "report_host": _fixed(""),
     "activate_all_roles_on_login": Variable(APPLIED, False, "global"),
     "automatic_sp_privileges": Variable(APPLIED, True, "global"),
     "mandatory_roles": Variable(APPLIED, "", "global"),
+    "password_history": _number(APPLIED, 0, 0, MAX_PASSWORD_HISTORY, "global"),
+    "password_reuse_interval": _number(APPLIED, 0, 0, 2**32 - 1, "global"),
+    "skip_show_database": _static(False),
+    "ssl_cipher": _static(""),
+    "tls_ciphersuites": _static(":".join(OFFERED["tls_ciphersuites"])),
+    "tls_version": _static(",".join(OFFERED["tls_version"])),
     # sessions
+    "character_set_client_handshake": _static(True),
+    "skip_character_set_client_handshake": _static(False),
     READ_CONSISTENCY: Variable(APPLIED, "", choices=("", "EVENTUAL", "SESSION", "GLOBAL")),
     "aurora_fwd_writer_idle_timeout": _number(APPLIED, 60, 1, 86400, "global"),
     "aurora_memory_plans": Variable(APPLIED, True),
@@ -179,7 +195,8 @@ VARIABLES: dict[str, Variable] = {
     "innodb_lock_wait_timeout": _number(APPLIED, 50, 1, 1073741824),
     "innodb_online_alter_log_max_size": _number(APPLIED, 128 << 20, 65536, scope="global"),
     "innodb_read_only": _fixed(False),
-    "innodb_rollback_on_timeout": _fixed(False),
+    "innodb_print_all_deadlocks": Variable(APPLIED, False, "global"),
+    "innodb_rollback_on_timeout": _static(False),
     "innodb_stats_auto_recalc": Variable(HARMLESS, True, "global"),
     "innodb_stats_on_metadata": Variable(HARMLESS, False, "global"),
     "innodb_strict_mode": Variable(HARMLESS, True),
@@ -195,6 +212,8 @@ VARIABLES: dict[str, Variable] = {
     "log_bin_trust_function_creators": Variable(HARMLESS, True, "global"),
     "low_priority_updates": Variable(HARMLESS, False),
     "log_output": Variable(APPLIED, "FILE", "global"),
+    "log_queries_not_using_indexes": Variable(APPLIED, False, "global"),
+    "log_throttle_queries_not_using_indexes": _number(APPLIED, 0, 0, 2**32 - 1, "global"),
     "general_log": Variable(APPLIED, False, "global"),
     "slow_query_log": Variable(APPLIED, False, "global"),
     "min_examined_row_limit": _number(APPLIED, 0),
@@ -219,7 +238,6 @@ VARIABLES: dict[str, Variable] = {
     "net_read_timeout": _number(APPLIED, 30, 1, 31536000),
     "net_write_timeout": _number(APPLIED, 60, 1, 31536000),
     "old_alter_table": Variable(HARMLESS, False),
-    "old_passwords": _fixed(0),
     "optimizer_prune_level": _number(HARMLESS, 1, 0, 1),
     "optimizer_search_depth": _number(HARMLESS, 62, 0, 62),
     "optimizer_switch": Variable(HARMLESS, _OPTIMIZER_SWITCH),
@@ -228,8 +246,6 @@ VARIABLES: dict[str, Variable] = {
     "profiling": Variable(IGNORED, False),
     "profiling_history_size": _number(HARMLESS, 15, 0, 100),
     "pseudo_thread_id": _number(IGNORED, 0, scope="session"),
-    "query_cache_size": _fixed(0),
-    "query_cache_type": _fixed("OFF"),
     "rand_seed1": _number(IGNORED, 0, scope="session"),
     "rand_seed2": _number(IGNORED, 0, scope="session"),
     "read_buffer_size": _number(HARMLESS, 131072, 8192, 2147479552),
@@ -237,7 +253,7 @@ VARIABLES: dict[str, Variable] = {
     "read_rnd_buffer_size": _number(HARMLESS, 262144, 1, 2147483647),
     "regexp_stack_limit": _number(HARMLESS, 8_000_000, 0, 2**31 - 1, "global"),
     "regexp_time_limit": _number(APPLIED, 32, 0, 2**31 - 1, "global"),
-    "require_secure_transport": _fixed(False),
+    "require_secure_transport": _static(False),
     "session_track_gtids": Variable(IGNORED, "OFF", choices=("OFF", "OWN_GTID", "ALL_GTIDS")),
     "session_track_schema": Variable(APPLIED, True),
     "session_track_state_change": Variable(APPLIED, False),
@@ -263,7 +279,6 @@ VARIABLES: dict[str, Variable] = {
     "thread_cache_size": _number(HARMLESS, 9, 0, 16384, "global"),
     "time_zone": Variable(APPLIED, "SYSTEM"),
     "timestamp": Variable(APPLIED, 0, "session"),
-    "tls_version": _fixed("TLSv1.2,TLSv1.3"),
     "tmp_table_size": _number(HARMLESS, 16777216, 1024),
     "max_heap_table_size": _number(HARMLESS, 16777216, 16384),
     "transaction_isolation": Variable(
@@ -361,3 +376,4 @@ HINTABLE = frozenset(
      "use_secondary_engine", "windowing_use_high_precision")
 )  # fmt: skip
 VARIABLES |= {name: _fixed(value) for name, value in FIXED.items()}
+VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)

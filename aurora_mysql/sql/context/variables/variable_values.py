@@ -9,6 +9,7 @@ from decimal import Decimal
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.variables.log_variables import try_normalize_audit_events
+from aurora_mysql.sql.context.variables.tls_policy import OFFERED, try_normalize_tls_list
 from aurora_mysql.sql.context.variables.variable_definitions import Variable
 from aurora_mysql.sql.parse.tokens.sql_mode import parse_sql_mode
 from aurora_mysql.sql.result import Value
@@ -60,6 +61,10 @@ def validate_value(name: str, variable: Variable, value: Value, warn: Warn) -> V
         if (events := try_normalize_audit_events(value)) is None:
             raise mysql_error(1231, name, value)
         return events
+    if name in OFFERED:
+        if (names := try_normalize_tls_list(name, value)) is None:
+            raise mysql_error(1231, name, value)
+        return names
     return value
 
 

@@ -65,6 +65,8 @@ class CachedPlan:
     #: The plan's size, and the budget generation that it was last charged to (:class:`CacheBudget`).
     size_bytes: int = 0
     generation: int = 0
+    #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
+    scans_table: bool = False
 
 
 class EvictableCache(Protocol):

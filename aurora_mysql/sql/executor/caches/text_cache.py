@@ -58,7 +58,8 @@ class KnownStatement:
         """The fields that the records of all native executions have in common."""
         needs = () if self.found is None else self.found.needs
         privileges = frozenset(privilege for required in needs for privilege in required.privileges)
-        return StatementFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges)
+        scans_table = self.found is not None and self.found.scans_table
+        return StatementFacts(self.shape, ROW_STORE if uses_tables(privileges) else "", privileges, scans_table)
 
     def params(self, literals: Sequence[Value]) -> Sequence[Value]:
         """Return the plan's parameters, given the literals of a text."""

@@ -101,6 +101,12 @@ def find_wrapped(select: Select, plan: BlockPlan) -> tree.Query | None:
     )
 
 
+def scans_table(query: tree.Query, planner: AccessPlanner) -> bool:
+    """Return True if no index limits the rows that the query reads from one of its tables."""
+    steps = StepLister(planner, uses_indexes=True).list_steps(query)
+    return any(step.table is not None and step.access in ("ALL", "index") for step in steps)
+
+
 class StepLister:
     """Lists the steps of one query. Without `uses_indexes`, DuckDB runs it, and scans every table."""
 

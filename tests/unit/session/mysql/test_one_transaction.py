@@ -217,7 +217,7 @@ def test_reads_are_native_in_a_read_only_transaction(connect, run_natively, stat
 
 @pytest.mark.parametrize("rolls_back", [False, True])
 def test_native_wait_times_out(server, connect, run_natively, start_waiting, monkeypatch, rolls_back):
-    # No statement can set this variable.
+    # Only a parameter group can set this variable.
     monkeypatch.setitem(server.services.variables._globals, "innodb_rollback_on_timeout", rolls_back)
     connect("BEGIN", append_digit(1))
     waiter = connect("SET innodb_lock_wait_timeout = 1", "BEGIN", append_digit(2))

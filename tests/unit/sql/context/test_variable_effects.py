@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,7 @@ import pymysql
 import pytest
 
 import aurora_mysql
-from aurora_mysql.manager.services.parameter_groups.definitions import parse_value
+from aurora_mysql.manager.services.parameter_groups.definitions import PARAMETERS, get_variable_name, parse_value
 from aurora_mysql.sql.context.variables.variable_definitions import (
     HINTABLE,
     READ_CONSISTENCY,
@@ -24,12 +25,7 @@ from tests.support.local_server import LocalServer, query, run_local_server
 
 SOURCE = Path(aurora_mysql.__file__).parent
 MANUAL = (SOURCE.parent / "docs" / "variables.md").read_text()
-HEADINGS = {
-    Effect.APPLIED: "take effect",
-    Effect.HARMLESS: "are harmless",
-    Effect.IGNORED: "give a warning",
-    Effect.DEFAULT_ONLY: "accept only their default",
-}
+HEADINGS = {Effect.APPLIED: "take effect", Effect.IGNORED: "give a warning"}
 #: Files that name variables without acting on their values.
 DECLARATIONS = ("variable_definitions.py", "read_only_variables.py", "variable_values.py", "sql_mode.py")
 #: Values other than the default, for text variables that don't accept any word.
@@ -82,8 +78,22 @@ def other_value(name: str) -> Any:
 
 @pytest.mark.parametrize("effect", HEADINGS)
 def test_the_manual_lists_each_variable_under_its_effect(effect: Effect) -> None:
-    listed = set(re.findall(r"`(\w+)`", section(f"Variables that {HEADINGS[effect]}")))
+    listed = set(re.findall(r"`([a-z_0-9]+)`", section(f"Variables that {HEADINGS[effect]}")))
     assert listed == names_with(effect)
+
+
+def find_listed(heading: str) -> set[str]:
+    """Return the variables and parameters that the names and patterns of a section stand for."""
+    patterns = [text.replace("-", "_") for text in re.findall(r"`([a-z_*-]+)`", section(heading))]
+    names = {*VARIABLES, *map(get_variable_name, PARAMETERS)}
+    return {name for name in names if any(fnmatch(name, pattern) for pattern in patterns)}
+
+
+def test_the_manual_lists_all_that_is_refused_and_calls_nothing_else_harmless() -> None:
+    effects = {name: variable.effect for name, variable in (VARIABLES | PARAMETERS).items()}
+    refused = {get_variable_name(name) for name, effect in effects.items() if effect is Effect.DEFAULT_ONLY}
+    assert find_listed("Variables that accept only their default") == refused
+    assert {effects[name] for name in find_listed("Variables that are harmless")} == {Effect.HARMLESS}
 
 
 def test_each_applied_variable_is_read(source_text: str) -> None:
@@ -103,7 +113,7 @@ def test_hints_set_only_unrestricted_session_variables() -> None:
 
 @pytest.mark.parametrize(("effect", "expected"), [(Effect.IGNORED, [1235]), (Effect.HARMLESS, [])])
 def test_only_ignored_variables_warn(connection: pymysql.Connection, effect: Effect, expected: list[int]) -> None:
-    for name in sorted(names_with(effect)):
+    for name in sorted(name for name in names_with(effect) if VARIABLES[name].dynamic):
         target = f"@@{'global' if VARIABLES[name].scope == 'global' else 'session'}.{name}"
         assert warnings_of(connection, f"SET {target} = {target}") == [], name
         assert warnings_of(connection, f"SET {target} = {other_value(name)!r}") == expected, name
