@@ -98,6 +98,20 @@ def test_security_group(endpoint):
         asyncio.run(reload_rules(directory))
 
 
+def test_tls_version_of_the_parameter_group(endpoint):
+    directory = DataDir(endpoint.cluster.data_dir)
+    managed = ManagedSettings(directory, None)
+    managed.write("parameters", {"cluster": {"values": {"tls_version": "TLSv1.3"}}})
+    try:
+        asyncio.run(reload_rules(directory))
+        log_in(endpoint, "admin", PASSWORD, sslmode="require")
+        assert_refused("connection failed", endpoint, "admin", PASSWORD, ssl_max_protocol_version="TLSv1.2")
+    finally:
+        managed.write("parameters", None)
+        asyncio.run(reload_rules(directory))
+    log_in(endpoint, "admin", PASSWORD, sslmode="require", ssl_max_protocol_version="TLSv1.2")
+
+
 def test_audit_log_and_digests(endpoint, pg, mysql, database):
     pg.execute("CREATE TABLE audited (id int PRIMARY KEY, password text)")
     query(mysql, "SET GLOBAL server_audit_logging = ON")
