@@ -30,7 +30,7 @@ from aurora_mysql.storage.quorum.layout import CopyStatus, VolumeStatus
 from tests.support.cluster import ROOT
 from tests.support.engine_world import ITEMS, OPTIONS, World
 
-DOCS = ROOT / "docs" / "metrics.md"
+DOCS = ROOT / "docs" / "monitoring.md"
 
 
 def volume_metrics() -> Sequence[Family]:
@@ -133,7 +133,7 @@ def test_names_follow_prometheus_conventions(families: list[Family]) -> None:
 
 
 def test_every_metric_is_documented(families: list[Family]) -> None:
-    listed = re.findall(r"^\| `(aurora_mysql_[a-z_]+)", DOCS.read_text(), re.MULTILINE)
+    listed = re.findall(r"`(aurora_mysql_[a-z_]+)`", DOCS.read_text())
     assert sorted(listed) == sorted(family.name for family in families)
 
 
