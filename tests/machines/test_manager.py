@@ -5,6 +5,7 @@ The tests share the machines and must run in order.
 
 from __future__ import annotations
 
+import itertools
 import shlex
 from contextlib import closing
 
@@ -62,20 +63,27 @@ class Api:
 
         return wait_for(attempt, 60, f"a leader to answer {action}", every_s=0.3)
 
-    def wait_for_instances(self, number, states):
+    def wait_for_instances(self, number, states, name="shop"):
         def find_states():
-            filters = [{"Name": "db-cluster-id", "Values": ["shop"]}]
+            filters = [{"Name": "db-cluster-id", "Values": [name]}]
             found = self.retry(number, "rds", "describe_db_instances", Filters=filters)["DBInstances"]
             return [instance["DBInstanceStatus"] for instance in found]
 
         wait_for(lambda: find_states() == states, 120, f"instances that are {states}", every_s=0.5)
-        return self.call(number, "rds", "describe_db_clusters", DBClusterIdentifier="shop")["DBClusters"][0]
+        return self.call(number, "rds", "describe_db_clusters", DBClusterIdentifier=name)["DBClusters"][0]
 
-    def query(self, number, cluster, sql):
+    def wait_for_snapshot(self, number, name):
+        def find_status():
+            found = self.retry(number, "rds", "describe_db_cluster_snapshots", DBClusterSnapshotIdentifier=name)
+            return found["DBClusterSnapshots"][0]["Status"].replace("creating", "")
+
+        assert wait_for(find_status, 120, f"the snapshot {name}", every_s=0.3) == "available"
+
+    def query(self, number, cluster, sql, endpoint="Endpoint"):
         def attempt():
             try:
                 with self.fleet.network.inside(number):
-                    return [query(cluster, sql)]
+                    return [query(cluster, sql, endpoint)]
             except pymysql.OperationalError as error:
                 if error.args[0] not in (1053, 2003, 2006, 2013):
                     raise
@@ -97,7 +105,7 @@ def test_every_machine_serves_the_same_state(api):
     assert api.read_variables(3) == api.variables
 
 
-def test_losing_the_leading_managers_machine_loses_no_change_and_no_row(api):
+def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snapshot(api):
     names = {"DBClusterIdentifier": "shop", "Engine": "aurora-mysql"}
     master = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD}
     api.retry(2, "rds", "create_db_cluster", **names, **master, DatabaseName="shop")
@@ -106,6 +114,16 @@ def test_losing_the_leading_managers_machine_loses_no_change_and_no_row(api):
     cluster = api.wait_for_instances(2, ["available"] * 2)
     api.query(3, cluster, "CREATE TABLE shop.item AS SELECT 7 AS id")
     assert api.call(2, "rds", "describe_db_log_files", DBInstanceIdentifier="shop-2")["DescribeDBLogFiles"]
+    [second] = api.call(2, "rds", "describe_db_instances", DBInstanceIdentifier="shop-2")["DBInstances"]
+    custom = {"DBClusterEndpointIdentifier": "reports", "EndpointType": "ANY", "StaticMembers": ["shop-2"]}
+    cluster["custom"] = api.call(2, "rds", "create_db_cluster_endpoint", DBClusterIdentifier="shop", **custom)[
+        "Endpoint"
+    ]
+    cluster["second"] = second["Endpoint"]["Address"]
+    for number, endpoint in itertools.product((1, 2, 3), ("custom", "second")):
+        assert api.query(number, cluster, "SELECT @@aurora_server_id", endpoint) == [("shop-2",)]
+    api.call(2, "rds", "create_db_cluster_snapshot", DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="first")
+    api.wait_for_snapshot(2, "first")
     leader, _ = api.fleet.writer()
     survivor = leader.number % 3 + 1
     api.retry(leader.number, "iam", "create_user", UserName="last")
@@ -115,10 +133,23 @@ def test_losing_the_leading_managers_machine_loses_no_change_and_no_row(api):
     assert {user["UserName"] for user in users} == {"admin", "app", "last"}
     assert api.query(survivor, cluster, "SELECT id FROM shop.item") == [(7,)]
 
-    api.retry(
-        survivor, "rds", "delete_db_cluster", DBClusterIdentifier="shop", SkipFinalSnapshot=True, DeleteDBInstances=True
-    )
+    api.query(survivor, cluster, "INSERT INTO shop.item VALUES (8)")
+
+    final = {"FinalDBSnapshotIdentifier": "final", "DeleteDBInstances": True}
+    api.retry(survivor, "rds", "delete_db_cluster", DBClusterIdentifier="shop", **final)
+    api.wait_for_snapshot(survivor, "final")
     leader.begin()
-    directories = [ManagerDir(DataDir(host.data_dir)).clusters for host in api.fleet.hosts.values()]
-    wait_for(lambda: not any(any(path.iterdir()) for path in directories), 120, "all machines to delete the cluster")
+    managers = [ManagerDir(DataDir(host.data_dir)) for host in api.fleet.hosts.values()]
+    wait_for(
+        lambda: not any(any(one.clusters.iterdir()) for one in managers), 120, "all machines to delete the cluster"
+    )
+    wait_for(
+        lambda: all(len(list(one.root.glob("snapshots/*/manifest.json"))) == 2 for one in managers), 60, "the snapshots"
+    )
+
+    api.retry(survivor, "rds", "restore_db_cluster_from_snapshot", **names, SnapshotIdentifier="final")
+    api.retry(2, "rds", "create_db_instance", **names, DBInstanceIdentifier="shop-1", DBInstanceClass="db.t3.medium")
+    api.wait_for_instances(2, ["available"])
+    for number in (1, 2, 3):
+        assert api.query(number, cluster, "SELECT id FROM shop.item") == [(7,), (8,)]
     assert not [line for line in api.fleet.logs().splitlines() if " ERROR manager " in line]
