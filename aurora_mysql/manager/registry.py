@@ -49,6 +49,7 @@ _MODULES = (
     "cloudwatch.metrics",
     "cloudwatch.alarms",
     "logs.groups",
+    "logs.group_settings",
     "logs.downloads",
 )
 

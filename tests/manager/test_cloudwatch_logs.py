@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import time
 
 import msgpack
 import pytest
@@ -176,3 +177,43 @@ def test_filter_patterns():
     for pattern in ("{ $.a = 1 }", "[a, b]", "%DR.P%", "?%a%", '"open', "x" * 2000):
         with pytest.raises(ApiError, match="filterPattern"):
             parse_pattern(pattern)
+
+
+def describe_groups(shop, prefix):
+    return shop.call("logs", "DescribeLogGroups", logGroupNamePrefix=prefix)["logGroups"]
+
+
+def test_a_group_exists_before_its_cluster(shop):
+    later = {"logGroupName": "/aws/rds/cluster/later/error"}
+    shop.call("logs", "CreateLogGroup", **later, tags={"a": "1", "b": "2"})
+    shop.call("logs", "PutRetentionPolicy", **later, retentionInDays=7)
+    [group] = describe_groups(shop, later["logGroupName"])
+    assert (group["retentionInDays"], group["storedBytes"]) == (7, 0)
+    assert search(shop, **later) == shop.call("logs", "DescribeLogStreams", **later)["logStreams"] == []
+    shop.call("logs", "TagResource", resourceArn=group["logGroupArn"], tags={"c": "3"})
+    shop.call("logs", "UntagResource", resourceArn=group["logGroupArn"], tagKeys=["a"])
+    assert shop.call("logs", "ListTagsLogGroup", **later)["tags"] == {"b": "2", "c": "3"}
+    for action, params, message in (
+        ("CreateLogGroup", later, "already exists"),
+        ("CreateLogGroup", {"logGroupName": "a b"}, "letters, digits"),
+        ("CreateLogGroup", {"logGroupName": "a", "kmsKeyId": "key"}, "does not support kmsKeyId"),
+        ("PutRetentionPolicy", later | {"retentionInDays": 2}, "must be one of"),
+        ("DeleteLogGroup", {"logGroupName": "a"}, "does not exist"),
+    ):
+        with pytest.raises(ApiError, match=message):
+            shop.call("logs", action, **params)
+    shop.call("logs", "DeleteLogGroup", **later)
+    assert describe_groups(shop, later["logGroupName"]) == []
+    shop.call("logs", "CreateLogGroup", **later)
+    assert shop.call("logs", "ListTagsForResource", resourceArn=group["logGroupArn"])["tags"] == {}
+
+
+def test_retention_and_deletion_hide_events_and_keep_the_files(shop):
+    shop.call("logs", "CreateLogGroup", **AUDIT)
+    old, recent = write(open_log(shop), [0, int(time.time() * 1000) - 60_000 - START_MS])
+    shop.call("logs", "PutRetentionPolicy", **AUDIT, retentionInDays=1)
+    assert get_messages(search(shop)) == get_messages(shop.call("logs", "GetLogEvents", **FIRST)["events"]) == [recent]
+    shop.call("logs", "DeleteRetentionPolicy", **AUDIT)
+    assert get_messages(search(shop)) == [old, recent]
+    shop.call("logs", "DeleteLogGroup", **AUDIT)
+    assert search(shop) == [] and describe_groups(shop, AUDIT["logGroupName"])[0]["storedBytes"] > 0

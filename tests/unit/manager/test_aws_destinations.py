@@ -15,7 +15,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.logs import groups
+from aurora_mysql.manager.services.logs.records import list_groups
 from aurora_mysql.manager.services.parameter_groups.delivery import derive_settings
 from aurora_mysql.manager.services.rds.keys import resolve_key
 from aurora_mysql.query_logs import service
@@ -90,10 +90,10 @@ def test_the_upload_parameter_of_a_group_enables_the_log_group_of_the_manager(
     api.call(
         "rds:CreateDBInstance", DBClusterIdentifier="shop", DBInstanceIdentifier="a", **NEW_INSTANCE, **for_instance
     )
-    assert not groups._list_groups(api.manager)
+    assert not list_groups(api.manager)
     parameter = {"ParameterName": "server_audit_logs_upload", "ParameterValue": value}
     api.call(f"rds:Modify{noun}ParameterGroup", **group, Parameters=[parameter])
-    assert list(groups._list_groups(api.manager)) == ["/aws/rds/cluster/shop/audit"]
+    assert list(list_groups(api.manager)) == ["/aws/rds/cluster/shop/audit"]
 
     started = []
     monkeypatch.setattr(service, "start_thread", lambda _, name: started.append(name))  # so that nothing is sent

@@ -1,4 +1,4 @@
-"""The CloudWatch Logs actions. Each log that a cluster exports is a group, with one stream for each instance."""
+"""The CloudWatch Logs actions that read. A log that a cluster exports is a group, with a stream for each instance."""
 
 from __future__ import annotations
 
@@ -7,19 +7,16 @@ import json
 import re
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any
 
-from aurora_mysql.manager.core.clusters import ClusterRef
-from aurora_mysql.manager.core.context import Call, Manager, Params, Service
+from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.paging import SortKey, paginate
 from aurora_mysql.manager.services.logs.access import READ_LOGS, read_local_logs, read_logs
-from aurora_mysql.manager.services.logs.files import KINDS
 from aurora_mysql.manager.services.logs.pages import Page, merge_pages
 from aurora_mysql.manager.services.logs.patterns import parse_pattern
+from aurora_mysql.manager.services.logs.records import Group, find_arns, find_group, list_groups
 from aurora_mysql.manager.services.logs.stream import Event, Position, Scan
-from aurora_mysql.manager.services.parameter_groups.delivery import is_audit_upload_enabled
 from aurora_mysql.query_logs.batches import MAX_BATCH_EVENTS
 
 SERVICE = Service("logs", machine_requests={READ_LOGS: read_local_logs})
@@ -32,66 +29,39 @@ _GROUP = "logGroupName logGroupIdentifier"
 _BAD_TOKEN = "nextToken is not a value that an earlier response returned."
 
 
-@dataclass(frozen=True, slots=True)
-class _Group:
-    name: str
-    arn: str
-    cluster: ClusterRef
-    kind: str
-
-
-def _list_groups(manager: Manager) -> dict[str, _Group]:
-    groups = {}
-    for identifier, cluster in manager.clusters.items():
-        exported = cluster.attributes.get("EnabledCloudwatchLogsExports", ())
-        for kind in KINDS:
-            if kind in exported or (kind == "audit" and is_audit_upload_enabled(manager, cluster)):
-                name = f"/aws/rds/cluster/{identifier}/{kind}"
-                groups[name] = _Group(name, manager.format_arn("logs", f"log-group:{name}"), cluster, kind)
-    return groups
-
-
-def _resolve_name(call: Call) -> str:
-    text: str = call.params.get("logGroupName") or call.params.get("logGroupIdentifier", "")
-    return text.removeprefix(call.manager.format_arn("logs", "log-group:")).removesuffix(":*")
-
-
-def _find_arn(call: Call) -> list[str]:
-    stream = call.params.get("logStreamName", "")
-    return [call.manager.format_arn("logs", f"log-group:{_resolve_name(call)}:log-stream:{stream}")]
-
-
-def _find_group(call: Call) -> _Group:
+def _find_group(call: Call) -> Group:
     if ("logGroupName" in call.params) == ("logGroupIdentifier" in call.params):
         raise InvalidParameter("Specify either logGroupName or logGroupIdentifier.")
-    if (group := _list_groups(call.manager).get(_resolve_name(call))) is None:
-        message = "The specified log group does not exist. A cluster has groups for its EnabledCloudwatchLogsExports."
-        raise ApiError("ResourceNotFoundException", message)
-    return group
+    return find_group(call)
+
+
+async def _read_group(call: Call, group: Group, read: str, **arguments: Any) -> list[Any]:
+    if group.cluster is None:
+        return []
+    return await read_logs(call.manager, group.cluster, read, kind=group.kind, **arguments)
 
 
 @SERVICE.action("DescribeLogGroups", "logGroupNamePrefix logGroupNamePattern nextToken limit")
 async def describe_log_groups(call: Call) -> Params:
-    async def describe(group: _Group) -> Params:
-        sizes = await read_logs(call.manager, group.cluster, "sum_sizes", kind=group.kind)
-        created_s = group.cluster.attributes.get("ClusterCreateTime")
+    async def describe(group: Group) -> Params:
+        sizes = await _read_group(call, group, "sum_sizes")
         return {
             "logGroupName": group.name,
             "arn": f"{group.arn}:*",
             "logGroupArn": group.arn,
-            "creationTime": None if created_s is None else int(created_s * 1000),
             "storedBytes": sum(sizes),
             "metricFilterCount": 0,
             "logGroupClass": "STANDARD",
+            **group.attributes,
         }
 
     prefix, part = call.params.get("logGroupNamePrefix", ""), call.params.get("logGroupNamePattern", "")
-    groups = [g for name, g in sorted(_list_groups(call.manager).items()) if name.startswith(prefix) and part in name]
+    groups = [g for name, g in sorted(list_groups(call.manager).items()) if name.startswith(prefix) and part in name]
     page = paginate(call.params, "logGroups", groups, lambda group: (group.name,), token="nextToken", limit="limit")
     return page | {"logGroups": [await describe(group) for group in page["logGroups"]]}
 
 
-@SERVICE.action("DescribeLogStreams", f"{_GROUP} logStreamNamePrefix orderBy descending nextToken limit", _find_arn)
+@SERVICE.action("DescribeLogStreams", f"{_GROUP} logStreamNamePrefix orderBy descending nextToken limit", find_arns)
 async def describe_log_streams(call: Call) -> Params:
     params, group = call.params, _find_group(call)
     order = {"LogStreamName": "logStreamName", "LastEventTime": "lastEventTimestamp"}.get(
@@ -102,7 +72,7 @@ async def describe_log_streams(call: Call) -> Params:
     prefix = params.get("logStreamNamePrefix", "")
     streams = [
         stream | {"arn": f"{group.arn}:log-stream:{stream['logStreamName']}"}
-        for found in await read_logs(call.manager, group.cluster, "describe_streams", kind=group.kind, prefix=prefix)
+        for found in await _read_group(call, group, "describe_streams", prefix=prefix)
         for stream in found
     ]
 
@@ -116,7 +86,7 @@ async def describe_log_streams(call: Call) -> Params:
     )
 
 
-@SERVICE.action("GetLogEvents", f"{_GROUP} logStreamName startTime endTime nextToken limit startFromHead", _find_arn)
+@SERVICE.action("GetLogEvents", f"{_GROUP} logStreamName startTime endTime nextToken limit startFromHead", find_arns)
 async def get_log_events(call: Call) -> Params:
     """Read one stream. At either end, the response repeats the token of the request, which is how clients stop."""
     params, group, name = call.params, _find_group(call), call.params["logStreamName"]
@@ -137,7 +107,7 @@ async def get_log_events(call: Call) -> Params:
     "FilterLogEvents",
     f"{_GROUP} logStreamNames logStreamNamePrefix startTime endTime filterPattern nextToken limit"
     " startFromHead interleaved",
-    _find_arn,
+    find_arns,
 )
 async def filter_log_events(call: Call) -> Params:
     params, group = call.params, _find_group(call)
@@ -160,13 +130,14 @@ async def filter_log_events(call: Call) -> Params:
 
 
 async def _search(
-    call: Call, group: _Group, end_ms: int, is_forward: bool, positions: dict[str, Position], **selection: Any
+    call: Call, group: Group, end_ms: int, is_forward: bool, positions: dict[str, Position], **selection: Any
 ) -> Page | None:
     """Return one page of the selected streams on all machines, or None if there is no such stream."""
-    scan = Scan(min(call.params.get("startTime", 0), _MAX_NUMBER), min(end_ms, _MAX_NUMBER), is_forward)
+    start_ms = max(call.params.get("startTime", 0), group.find_oldest_ms(int(time.time() * 1000)))
+    scan = Scan(min(start_ms, _MAX_NUMBER), min(end_ms, _MAX_NUMBER), is_forward)
     limit = min(call.params.get("limit", MAX_BATCH_EVENTS), MAX_BATCH_EVENTS)
-    arguments = {"kind": group.kind, "scan": scan, "positions": positions, "limit": limit, **selection}
-    pages = [Page.from_fields(found) for found in await read_logs(call.manager, group.cluster, "search", **arguments)]
+    arguments = {"scan": scan, "positions": positions, "limit": limit, **selection}
+    pages = [Page.from_fields(found) for found in await _read_group(call, group, "search", **arguments)]
     return merge_pages(pages, limit, is_forward=is_forward) if pages else None
 
 
