@@ -1,12 +1,16 @@
-"""Look up credentials and permissions in the stored users, access keys, roles and policies. This module does no I/O.
+"""Look up credentials and permissions in the stored users, keys, groups, roles and policies. This module does no I/O.
 
 The field names of the document are part of the stored format:
 
     account       the twelve-digit account id
     session_key   the secret, in hexadecimal, that seals session tokens
-    users, roles  name -> id, arn, policies (name -> text), attached (policy ARNs); a role also has `trust`
+    users, roles  name -> id, arn, policies (name -> text), attached (policy ARNs); a role also has `trust`, and
+                  a user who is in groups has `groups` (names)
+    groups        like users; missing until the first group is created
     keys          access key id -> user, secret, status
     policies      ARN -> versions (version id -> text), default (version id)
+
+The texts of policies are in the form of stored_policies.py.
 """
 
 from __future__ import annotations
@@ -17,7 +21,7 @@ import json
 import secrets
 import string
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
 
@@ -25,11 +29,16 @@ from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
-from aurora_mysql.iam.policies import Statement, evaluate, parse_policy
+from aurora_mysql.iam.policies import evaluate
+from aurora_mysql.iam.request_context import NO_CONTEXT, Origin, RequestContext, Values
 from aurora_mysql.iam.signatures import Signature, SignedRequest, verify_signature
+from aurora_mysql.iam.stored_policies import DENY_ALL, parse_stored_policy
 
 _TOKEN_PURPOSE = "session token"
 _ASSUME_ROLE = "sts:AssumeRole"
+#: A release without groups would overlook a group's Deny. So each member has an inline policy of this name, which
+#: denies everything, and which only those who see the member's groups skip. No request can give a policy this name.
+_GROUP_GUARD = "#groups"
 
 
 class CredentialsError(AuroraError):
@@ -50,6 +59,12 @@ class Principal:
     arn: str
     #: The access key with which a user has signed.
     key_id: str = ""
+    #: The connection of the current request, or None if it is unknown.
+    origin: Origin | None = field(default=None, compare=False)
+
+    @property
+    def user_id(self) -> str:
+        return self.id if self.kind == "users" else f"{self.id}:{self.arn.rpartition('/')[2]}"
 
 
 def generate_id(prefix: str, length: int = 16) -> str:
@@ -61,17 +76,35 @@ def generate_secret() -> str:
     return "".join(secrets.choice(string.ascii_letters + string.digits) for _ in range(40))
 
 
+def get_groups(entity: Mapping[str, Any]) -> list[str]:
+    """Return the names of the groups of which a user is a member."""
+    return list(entity.get("groups", ()))
+
+
+def set_groups(user: dict[str, Any], names: list[str]) -> None:
+    if names:
+        user["groups"], user["policies"][_GROUP_GUARD] = names, DENY_ALL
+    else:
+        user.pop("groups", None)
+        user["policies"].pop(_GROUP_GUARD, None)
+
+
+def get_inline_policies(entity: Mapping[str, Any]) -> dict[str, str]:
+    """Return the stored inline policies of a user, group or role by name."""
+    return {name: text for name, text in entity["policies"].items() if name != _GROUP_GUARD or "groups" not in entity}
+
+
 @lru_cache(maxsize=4096)
 def _list_effects(policy: str, action: str) -> frozenset[bool]:
     """Return `allows` of each statement of `policy` that covers `action` on any resource."""
-    return frozenset(s.allows for s in parse_policy(policy) if s.actions.matches(action.lower()))
+    return frozenset(s.allows for s in parse_stored_policy(policy) if s.actions.matches(action.lower()))
 
 
 class Identities:
-    """A read-only view of the identities document."""
+    """A read-only view of the identities document. `tags` has the principals' tags by ARN, unless they are unknown."""
 
-    def __init__(self, document: Mapping[str, Any]) -> None:
-        self._document = document
+    def __init__(self, document: Mapping[str, Any], tags: Mapping[str, Mapping[str, str]] | None = None) -> None:
+        self._document, self._tags = document, tags
         self.account: str = document["account"]
 
     @property
@@ -98,70 +131,98 @@ class Identities:
         """Return False if the principal has signed with an access key that is now disabled or deleted."""
         return not principal.key_id or self._document["keys"].get(principal.key_id, {}).get("status") == "Active"
 
-    def is_allowed(self, principal: Principal, action: str, resource: str) -> bool:
+    def is_allowed(
+        self, principal: Principal, action: str, resource: str, context: RequestContext = NO_CONTEXT
+    ) -> bool:
         """Return True if a policy of `principal` allows `action`, such as "rds:CreateDBCluster", and none denies it."""
-        return bool(evaluate(self.list_statements(principal), action, resource))
+        return self._evaluate(principal, action, resource, context) is True
 
-    def is_denied(self, principal: Principal, action: str, resource: str) -> bool:
+    def is_denied(self, principal: Principal, action: str, resource: str, context: RequestContext = NO_CONTEXT) -> bool:
         """Return True if a policy of `principal` explicitly denies `action`."""
-        return evaluate(self.list_statements(principal), action, resource) is False
+        return self._evaluate(principal, action, resource, context) is False
 
-    def list_statements(self, principal: Principal) -> Iterator[Statement]:
-        """Yield the statements of the principal's inline and attached policies. A deleted principal has none."""
-        entity = self._document[principal.kind].get(principal.name)
-        if entity is None or entity["id"] != principal.id:
-            return
-        for text in self._list_policies(entity):
-            yield from parse_policy(text)
-
-    def may_assume(self, principal: Principal, role: Mapping[str, Any]) -> bool:
+    def may_assume(self, principal: Principal, role: Mapping[str, Any], context: RequestContext = NO_CONTEXT) -> bool:
         """Return True if the role's trust policy admits `principal`, and no policy denies sts:AssumeRole.
 
         A trust policy that names only the account leaves the decision to the principal's own policies.
         """
-        entity = self._document[principal.kind].get(principal.name)
-        if entity is None or entity["id"] != principal.id:
+        if (entity := self._find_entity(principal)) is None:
             return False
-        trust = parse_policy(role["trust"], is_trust_policy=True)
-        by_name = [evaluate(trust, _ASSUME_ROLE, arn) for arn in (principal.arn, entity["arn"])]
-        by_account = [evaluate(trust, _ASSUME_ROLE, n) for n in (self.account, f"arn:aws:iam::{self.account}:root")]
-        own = evaluate(self.list_statements(principal), _ASSUME_ROLE, role["arn"])
+        own = self._evaluate(principal, _ASSUME_ROLE, role["arn"], context)
+        trust = parse_stored_policy(role["trust"], is_trust_policy=True)
+        context |= self._describe_principal(principal, entity)
+        by_name = [evaluate(trust, _ASSUME_ROLE, arn, context) for arn in (principal.arn, entity["arn"])]
+        account_names = (self.account, f"arn:aws:iam::{self.account}:root")
+        by_account = [evaluate(trust, _ASSUME_ROLE, name, context) for name in account_names]
         if False in (*by_name, *by_account, own):
             return False
         return any(by_name) or (any(by_account) and own is True)
 
     def extract(self, action: str) -> dict[str, Any]:
-        """Return a document that decides `action` as this one does, and omits those who may never perform it."""
+        """Return a document that decides `action` as this one does, and omits those who may never perform it.
+
+        It has no groups, so that every release can read it: their policies are attached to their members. Its `tags`
+        are those of its users and roles.
+        """
         extracted: dict[str, Any] = {"account": self.account, "users": {}, "roles": {}, "policies": {}}
         for kind in ("users", "roles"):
             for name, entity in self._document[kind].items():
-                if not any(True in _list_effects(text, action) for text in self._list_policies(entity)):
+                policies = {key: text for key, text in self._list_policies(entity) if _list_effects(text, action)}
+                if not any(True in _list_effects(text, action) for text in policies.values()):
                     continue
-                inline = {key: text for key, text in entity["policies"].items() if _list_effects(text, action)}
-                attached = [arn for arn in entity["attached"] if _list_effects(self._get_managed_policy(arn), action)]
                 extracted[kind][name] = {
                     "id": entity["id"],
                     "arn": entity["arn"],
-                    "policies": inline,
-                    "attached": attached,
+                    "policies": {},
+                    "attached": list(policies),
                 }
-                for arn in attached:
-                    extracted["policies"][arn] = {"versions": {"v1": self._get_managed_policy(arn)}, "default": "v1"}
+                for key, text in policies.items():
+                    extracted["policies"][key] = {"versions": {"v1": text}, "default": "v1"}
         extracted["keys"] = {
             key_id: {name: key[name] for name in ("user", "secret", "status")}
             for key_id, key in self._document["keys"].items()
             if key["status"] == "Active" and key["user"] in extracted["users"]
         }
         extracted["session_key"] = self._document["session_key"] if extracted["roles"] else ""
+        if self._tags is not None:
+            arns = (entity["arn"] for kind in ("users", "roles") for entity in extracted[kind].values())
+            extracted["tags"] = {arn: self._tags[arn] for arn in arns if arn in self._tags}
         return extracted
 
-    def _list_policies(self, entity: Mapping[str, Any]) -> Iterator[str]:
-        yield from entity["policies"].values()
-        yield from map(self._get_managed_policy, entity["attached"])
+    def _find_entity(self, principal: Principal) -> Mapping[str, Any] | None:
+        """Return the principal's record, or None if it has been deleted."""
+        entity: Mapping[str, Any] | None = self._document[principal.kind].get(principal.name)
+        return entity if entity is not None and entity["id"] == principal.id else None
 
-    def _get_managed_policy(self, arn: str) -> str:
-        policy = AWS_POLICIES.get(arn) or self._document["policies"][arn]
-        return str(policy["versions"][policy["default"]])
+    def _evaluate(self, principal: Principal, action: str, resource: str, context: RequestContext) -> bool | None:
+        if (entity := self._find_entity(principal)) is None:
+            return None
+        statements = (s for _, text in self._list_policies(entity) for s in parse_stored_policy(text))
+        return evaluate(statements, action, resource, context | self._describe_principal(principal, entity))
+
+    def _describe_principal(self, principal: Principal, entity: Mapping[str, Any]) -> RequestContext:
+        is_user = principal.kind == "users"
+        values: dict[str, Values] = {
+            "aws:username": (principal.name,) if is_user else (),
+            "aws:userid": (principal.user_id,),
+            "aws:principalarn": (entity["arn"],),
+            "aws:principalaccount": (self.account,),
+            "aws:principaltype": ("User" if is_user else "AssumedRole",),
+            "aws:principalisawsservice": ("false",),
+        }
+        if self._tags is None:
+            return RequestContext(values)
+        return RequestContext(values, {"aws:principaltag": self._tags.get(entity["arn"], {}).items()})
+
+    def _list_policies(self, entity: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+        """Yield a unique key and the text of each policy of a user or role, including those of its groups."""
+        for owner in (entity, *(self._document["groups"][name] for name in get_groups(entity))):
+            for name, text in get_inline_policies(owner).items():
+                yield f"{owner['id']}/{name}", text
+            for arn in owner["attached"]:
+                policy = AWS_POLICIES.get(arn) or self._document["policies"].get(arn)
+                # A release without groups lets a group's policy be deleted, and that policy may have had a Deny.
+                yield arn, DENY_ALL if policy is None else policy["versions"][policy["default"]]
 
     def seal_session_token(self, principal: Principal, key_id: str, secret: str, expires_s: float) -> str:
         """Return a token that carries temporary credentials, so that they need not be stored."""

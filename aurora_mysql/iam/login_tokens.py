@@ -9,6 +9,7 @@ The field names of a cluster's login settings are part of the stored format:
     hosts                 further hosts, which may be combined with any of the cluster's ports
     names                 the endpoints' Amazon-style names up to the account's part, such as "shop.cluster-ro-"
     identities            an extract of the identities document
+    tags                  the cluster's tags; an older manager omits them
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from urllib.parse import parse_qsl
 
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.iam.identities import CredentialsError, Identities, Principal
+from aurora_mysql.iam.request_context import Origin, describe_request, describe_request_tags, describe_resource
 from aurora_mysql.iam.signatures import Signature, SignatureError, SignedRequest, parse_signature
 
 #: The name of the managed settings. A cluster has none while its IAM authentication is off.
@@ -40,17 +42,21 @@ class TokenVerifier:
     """Checks the tokens of one cluster. `own_addresses` are accepted in addition to those in `settings`."""
 
     def __init__(self, settings: Mapping[str, Any], own_addresses: Iterable[str] = ()) -> None:
-        self._identities = Identities(settings["identities"])
+        self._identities = Identities(settings["identities"], settings["identities"].get("tags"))
         self._region, self._names = settings["region"], frozenset(settings["names"])
         self._addresses = frozenset(address.lower() for address in (*settings["addresses"], *own_addresses))
         self._hosts = frozenset(host.lower() for host in settings["hosts"])
         self._ports = frozenset(address.rpartition(":")[2] for address in self._addresses)
         self._arn_prefix = f"arn:aws:rds-db:{self._region}:{self._identities.account}:dbuser:{settings['resource_id']}/"
+        self._context = describe_request_tags()
+        if "tags" in settings:
+            self._context |= describe_resource("arn:aws:rds:::cluster:", settings["tags"].items())
 
-    def verify(self, token: str, user: str, now_s: float) -> Principal:
+    def verify(self, token: str, user: str, origin: Origin, now_s: float) -> Principal:
         """Return the principal that may log in as `user` with `token`. Raises LoginRefusedError."""
         request, signature, principal = self._authenticate(token, now_s)
         address = request.headers["host"]
+        context = self._context | describe_request(origin, self._region, now_s)
         if now_s - signature.signed_at_s > MAX_TOKEN_AGE_S:
             reason = f"the token is older than {MAX_TOKEN_AGE_S // 60} minutes"
         elif (signature.service, signature.region) != ("rds-db", self._region):
@@ -61,8 +67,8 @@ class TokenVerifier:
             reason = "the token is for another database user"
         elif not self._is_own_address(address):
             reason = f"the token is for {address}, which is not an endpoint of this cluster"
-        elif not self._identities.is_allowed(principal, CONNECT, self._arn_prefix + user):
-            reason = f"the policies don't allow {CONNECT} on {self._arn_prefix}{user}"
+        elif not self._identities.is_allowed(principal, CONNECT, self._arn_prefix + user, context):
+            reason = f"the policies don't allow {CONNECT} on {self._arn_prefix}{user} from {origin.address}"
         else:
             return principal
         raise LoginRefusedError(f"{reason} (signed by {principal.arn})")

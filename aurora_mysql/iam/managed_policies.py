@@ -17,14 +17,14 @@ _MANAGE_SCALING = ("application-autoscaling:*", "cloudwatch:PutMetricAlarm", "cl
 
 
 def _define(name: str, description: str, *grants: tuple[tuple[str, ...], str]) -> tuple[str, dict[str, Any]]:
-    """Return the ARN and the record of a policy. Each grant is a tuple of actions and their resource."""
+    """Return the ARN and the record of a policy. `name` may start with a path. A grant is actions and a resource."""
     statements = [{"Effect": "Allow", "Action": actions, "Resource": resource} for actions, resource in grants]
-    arn = f"arn:aws:iam::aws:policy/{name}"
+    arn, (folders, slash, name) = f"arn:aws:iam::aws:policy/{name}", name.rpartition("/")
     return arn, {
         "name": name,
         "id": "ANPA" + base64.b32encode(hashlib.sha256(name.encode()).digest()).decode()[:17],
         "arn": arn,
-        "path": "/",
+        "path": f"/{folders}{slash}",
         "description": description,
         "created_s": _CREATED_S,
         "versions": {"v1": json.dumps({"Version": "2012-10-17", "Statement": statements})},
@@ -46,6 +46,19 @@ AWS_POLICIES = dict(
             "AmazonRDSReadOnlyAccess",
             "Allows viewing clusters and their metrics and logs.",
             (("rds:Describe*", "rds:ListTagsForResource", *_READ_MONITORING), "*"),
+        ),
+        _define(
+            "service-role/AmazonRDSEnhancedMonitoringRole",
+            "Allows writing the log groups of Enhanced Monitoring, which the manager doesn't offer.",
+            (("logs:CreateLogGroup", "logs:PutRetentionPolicy"), "arn:aws:logs:*:*:log-group:RDS*"),
+            (
+                ("logs:CreateLogStream", "logs:PutLogEvents", "logs:DescribeLogStreams", "logs:GetLogEvents"),
+                "arn:aws:logs:*:*:log-group:RDS*:log-stream:*",
+            ),
+        ),
+        _define("AmazonSNSFullAccess", "Allows managing topics and subscriptions, and publishing.", (("sns:*",), "*")),
+        _define(
+            "AmazonSNSReadOnlyAccess", "Allows viewing topics and subscriptions.", (("sns:Get*", "sns:List*"), "*")
         ),
         _define(
             "AmazonRDSDataFullAccess",

@@ -6,15 +6,25 @@ import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import Any
 
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.iam.arns import find_arn_mistake
+from aurora_mysql.iam.conditions import Condition, parse_conditions
+from aurora_mysql.iam.request_context import NO_CONTEXT, RequestContext
+from aurora_mysql.iam.variables import (
+    Outcome,
+    has_variable,
+    mask_variables,
+    match_all,
+    match_any,
+    match_wildcards,
+    negate,
+)
 
 MAX_POLICY_CHARS = 10_240
-_ELEMENTS = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Principal"))
+_ELEMENTS = frozenset(("Sid", "Effect", "Action", "NotAction", "Resource", "NotResource", "Principal", "Condition"))
 _VERSIONS = ("2012-10-17", "2008-10-17")
 #: A mistyped value would match nothing, so that a Deny would have no effect.
 _FORMATS = {
@@ -35,8 +45,9 @@ class Patterns:
     patterns: tuple[str, ...]
     is_negated: bool = False
 
-    def matches(self, text: str) -> bool:
-        return any(fnmatchcase(text, pattern.replace("[", "[[]")) for pattern in self.patterns) != self.is_negated
+    def matches(self, text: str, context: RequestContext = NO_CONTEXT) -> Outcome:
+        outcome = match_any(match_wildcards(pattern, context, text) for pattern in self.patterns)
+        return negate(outcome) if self.is_negated else outcome
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,15 +57,33 @@ class Statement:
     allows: bool
     actions: Patterns
     resources: Patterns
+    conditions: tuple[Condition, ...] = ()
+
+    @property
+    def needs_context(self) -> bool:
+        return bool(self.conditions) or any(map(has_variable, self.resources.patterns))
+
+    def applies(self, action: str, resource: str, context: RequestContext) -> bool:
+        """Return True if the statement covers the request. If that is unknown, a Deny does and an Allow doesn't."""
+        if not self.actions.matches(action.lower()):
+            return False
+        outcomes = (condition.evaluate(context) for condition in self.conditions)
+        outcome = match_all((self.resources.matches(resource, context), *outcomes))
+        return not self.allows if outcome is None else outcome
+
+
+def count_chars(text: str) -> int:
+    """Return the size of a policy, in which white space doesn't count."""
+    return len("".join(text.split()))
 
 
 def validate_policy(text: str, is_trust_policy: bool = False) -> None:
     """Raise PolicyError unless a new policy may be stored. A stored one only has to pass :func:`parse_policy`."""
-    if len("".join(text.split())) > MAX_POLICY_CHARS:
+    if count_chars(text) > MAX_POLICY_CHARS:
         raise PolicyError(f"a policy has at most {MAX_POLICY_CHARS} characters apart from white space")
     for statement in parse_policy(text, is_trust_policy):
         for pattern in statement.resources.patterns:
-            if pattern.startswith("arn:") and (mistake := find_arn_mistake(pattern)):
+            if pattern.startswith("arn:") and (mistake := find_arn_mistake(mask_variables(pattern))):
                 raise PolicyError(f"the ARN {pattern[:200]!r} {mistake}")
 
 
@@ -75,12 +104,17 @@ def parse_policy(text: str, is_trust_policy: bool = False) -> tuple[Statement, .
     if document.keys() - {"Version", "Id", "Statement"} or document.get("Version", _VERSIONS[0]) not in _VERSIONS:
         raise PolicyError(f'a policy has only a Statement, an Id and the Version "{_VERSIONS[0]}"')
     statements = document["Statement"] if isinstance(document["Statement"], list) else [document["Statement"]]
-    return tuple(_parse_statement(statement, is_trust_policy) for statement in statements)
+    parsed = tuple(_parse_statement(statement, is_trust_policy) for statement in statements)
+    for statement in parsed:
+        _check_variables(statement, document.get("Version"))
+    return parsed
 
 
-def evaluate(statements: Iterable[Statement], action: str, resource: str) -> bool | None:
+def evaluate(
+    statements: Iterable[Statement], action: str, resource: str, context: RequestContext = NO_CONTEXT
+) -> bool | None:
     """Return False if a statement denies the request, else True if one allows it, else None."""
-    outcomes = {s.allows for s in statements if s.actions.matches(action.lower()) and s.resources.matches(resource)}
+    outcomes = {s.allows for s in statements if s.applies(action, resource, context)}
     return all(outcomes) if outcomes else None
 
 
@@ -93,7 +127,7 @@ def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 def _parse_statement(statement: Any, is_trust_policy: bool) -> Statement:
     if not isinstance(statement, dict) or statement.get("Effect") not in ("Allow", "Deny"):
         raise PolicyError('each statement needs an Effect of "Allow" or "Deny"')
-    # Ignoring a Condition would allow more than the author intended.
+    # Ignoring an element such as NotPrincipal would allow more than the author intended.
     if unsupported := sorted(name for name in statement.keys() - _ELEMENTS if statement[name]):
         raise PolicyError(f"the policy element {unsupported[0][:100]} is not supported")
     if ("Principal" in statement) != is_trust_policy:
@@ -103,7 +137,21 @@ def _parse_statement(statement: Any, is_trust_policy: bool) -> Statement:
     actions = _parse_element(statement, "Action")
     actions = Patterns(tuple(pattern.lower() for pattern in actions.patterns), actions.is_negated)
     resources = _parse_principal(statement["Principal"]) if is_trust_policy else _parse_element(statement, "Resource")
-    return Statement(statement["Effect"] == "Allow", actions, resources)
+    try:
+        conditions = parse_conditions(statement.get("Condition") or {})
+    except ValueError as error:
+        raise PolicyError(str(error)) from None
+    return Statement(statement["Effect"] == "Allow", actions, resources, conditions)
+
+
+def _check_variables(statement: Statement, version: str | None) -> None:
+    """Refuse a variable that would be taken as plain text, so that a Deny would have no effect."""
+    texts = (*statement.resources.patterns, *(text for condition in statement.conditions for text in condition.texts))
+    for text in filter(has_variable, texts):
+        if version != _VERSIONS[0]:
+            raise PolicyError(f'a policy with variables needs the Version "{_VERSIONS[0]}"')
+        if has_variable(mask_variables(text)):
+            raise PolicyError(f"{text[:200]!r} has a variable that is not of the form ${{aws:username}}")
 
 
 def _parse_element(statement: dict[str, Any], name: str) -> Patterns:
@@ -125,8 +173,8 @@ def _parse_strings(name: str, value: Any) -> tuple[str, ...]:
     values = value if isinstance(value, list) else [value]
     if not values or not all(isinstance(item, str) and item for item in values):
         raise PolicyError(f"{name} must be a string or a list of strings")
-    if any("${" in item for item in values):
-        raise PolicyError("policy variables are not supported")
+    if name != "Resource" and any(map(has_variable, values)):
+        raise PolicyError(f"{name} can't have policy variables")
     pattern, description = _FORMATS[name]
     if not all(pattern.fullmatch(item) for item in values):
         raise PolicyError(f"each {name} must be {description}")

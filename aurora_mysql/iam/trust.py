@@ -1,13 +1,15 @@
 """Keep a trust policy bound to the users and roles that it was written for. This module does no I/O.
 
 A trust policy names them by ARN, which a later user or role can have too. So the policy is rewritten when an identity
-gives up its ARN. The result is an ordinary policy, which a manager of any version evaluates alike.
+gives up its ARN. The functions take and return its stored form.
 """
 
 from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection
+
+from aurora_mysql.iam.stored_policies import unwrap_policy, wrap_policy
 
 
 def rename_principal(policy: str, old_arn: str, new_arn: str) -> str:
@@ -30,10 +32,11 @@ def revoke_principal(policy: str, deleted_arn: str) -> str:
 
 def _replace_principals(policy: str, effects: Collection[str], replace: Callable[[str], str]) -> str:
     """Return a valid trust policy with other AWS principals. If none changes, the text stays as it was written."""
-    document = json.loads(policy)
+    text = unwrap_policy(policy)
+    document = json.loads(text)
     statements = document["Statement"]
     for statement in statements if isinstance(statements, list) else [statements]:
         principal = statement["Principal"]
         if statement["Effect"] in effects and isinstance(principal, dict) and (arns := principal.get("AWS")):
             principal["AWS"] = list(map(replace, arns)) if isinstance(arns, list) else replace(arns)
-    return policy if document == json.loads(policy) else json.dumps(document)
+    return policy if document == json.loads(text) else wrap_policy(json.dumps(document), is_trust_policy=True)

@@ -9,6 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from aurora_mysql.manager.core.administrator import reset_administrator
+from tests.support.console import ConsoleClient
 from tests.support.iam import create_user, format_policy, format_trust
 from tests.support.local_manager import create_manager
 
@@ -71,6 +72,9 @@ def test_users_and_their_keys(manager, iam):
         assert get_code(iam.delete_user, UserName="Anna") == "DeleteConflict"
         iam.delete_user_policy(UserName="Anna", PolicyName=name)
     assert iam.list_groups_for_user(UserName="Anna")["Groups"] == []
+    assert iam.list_ssh_public_keys(UserName="Anna")["SSHPublicKeys"] == []
+    assert iam.list_signing_certificates(UserName="Anna")["Certificates"] == []
+    assert get_code(iam.delete_login_profile, UserName="Anna") == "NoSuchEntity"
     iam.delete_user(UserName="Anna")
     assert get_code(iam.get_user, UserName="Anna") == "NoSuchEntity"
     assert "Tags" not in iam.create_user(UserName="Anna", Path="/people/")["User"]
@@ -149,6 +153,24 @@ def test_roles_and_their_trust_policies(manager, iam):
     iam.delete_role(RoleName="job")
     iam.create_role(RoleName="job", AssumeRolePolicyDocument=format_trust(caller["Arn"]))
     assert get_code(session.get_role, RoleName="job") == "InvalidClientTokenId"
+
+
+def test_a_group_and_the_connection_decide_in_the_api_and_the_console(manager, iam):
+    key = create_user(iam, "dee")
+    rds, console = manager.client("rds", *key), ConsoleClient(manager).log_in(*key)
+    iam.create_group(GroupName="viewers")
+    iam.add_user_to_group(GroupName="viewers", UserName="dee")
+    assert [user["UserName"] for user in iam.get_group(GroupName="viewers")["Users"]] == ["dee"]
+    for network, is_secure, code, status in (
+        ("127.0.0.0/8", False, None, 200),
+        ("127.0.0.0/8", True, "AccessDenied", 403),
+        ("10.0.0.0/8", False, "AccessDenied", 403),
+    ):
+        condition = {"IpAddress": {"aws:SourceIp": network}, "Bool": {"aws:SecureTransport": is_secure}}
+        policy = format_policy("rds:Describe*", condition=condition)
+        iam.put_group_policy(GroupName="viewers", PolicyName="view", PolicyDocument=policy)
+        assert get_code(rds.describe_db_clusters) == code
+        assert console.request("/console/", **{"X-Forwarded-For": "10.0.0.1"}).status == status
 
 
 def test_a_reset_restores_a_denied_or_deleted_administrator(tmp_path):

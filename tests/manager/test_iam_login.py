@@ -85,6 +85,7 @@ def test_iam_login(tmp_path):
         logins.assert_refused("don't allow", token, routing)
         iam.delete_user_policy(UserName="ann", PolicyName="no")
         logins.log_in(token)
+        check_group_with_condition(iam, logins, token, (cluster["Endpoint"], routing))
 
         trust = format_trust(f"arn:aws:iam::{account}:user/ann")
         role = iam.create_role(RoleName="job", AssumeRolePolicyDocument=trust)["Role"]
@@ -101,6 +102,17 @@ def test_iam_login(tmp_path):
             logins.log_in(role_token, host)
         logs = logins.read_logs() + manager.logs()
         assert not [text for text in ("X-Amz-", *(token[-64:] for token in logins.tokens)) if text in logs]
+
+
+def check_group_with_condition(iam, logins, token, hosts):
+    policy = format_policy("rds-db:connect", effect="Deny", condition={"NotIpAddress": {"aws:SourceIp": "127.0.0.77"}})
+    iam.create_group(GroupName="office")
+    iam.put_group_policy(GroupName="office", PolicyName="only", PolicyDocument=policy)
+    iam.add_user_to_group(GroupName="office", UserName="ann")
+    for host in hosts:
+        logins.log_in(token, host, TLS | {"bind_address": "127.0.0.77"})
+        logins.assert_refused("/app from 127.0.0.78", token, host, TLS | {"bind_address": "127.0.0.78"})
+    iam.remove_user_from_group(GroupName="office", UserName="ann")
 
 
 def check_change_user(host, port, token, wrong_token):

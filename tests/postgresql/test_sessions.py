@@ -66,10 +66,11 @@ def test_account_controls(endpoint, mysql, database, option, message):
 
 def test_iam_token(endpoint, mysql):
     key, directory = ("AKIAAPP", "secret"), DataDir(endpoint.cluster.data_dir)
+    policy = format_policy(CONNECT, condition={"IpAddress": {"aws:SourceIp": "127.0.0.1"}})
     document = {
         "account": "123456789012",
         "session_key": "ab" * 32,
-        "users": {"app": {"id": "APP", "arn": "arn:app", "policies": {"own": format_policy(CONNECT)}, "attached": []}},
+        "users": {"app": {"id": "APP", "arn": "arn:app", "policies": {"own": policy}, "attached": []}},
         "keys": {key[0]: {"user": "app", "secret": key[1], "status": "Active"}},
         "roles": {},
         "policies": {},

@@ -11,10 +11,11 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 
-def format_policy(action, resource="*", effect="Allow"):
-    return json.dumps(
-        {"Version": "2012-10-17", "Statement": [{"Effect": effect, "Action": action, "Resource": resource}]}
-    )
+def format_policy(action, resource="*", effect="Allow", condition=None):
+    statement = {"Effect": effect, "Action": action, "Resource": resource}
+    if condition is not None:
+        statement["Condition"] = condition
+    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
 
 
 def format_trust(principal, effect="Allow"):

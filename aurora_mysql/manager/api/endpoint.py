@@ -16,6 +16,7 @@ from urllib.parse import parse_qsl
 from aiohttp import web
 
 from aurora_mysql.iam.identities import CredentialsError, ExpiredTokenError, Principal
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.iam.signatures import Signature, SignatureError, SignedRequest, parse_signature
 from aurora_mysql.manager.api import form_protocol, json_protocol
 from aurora_mysql.manager.core.context import Manager
@@ -44,6 +45,7 @@ _SERVICE_CODES = {
     ("secretsmanager", "InvalidParameterValue"): "InvalidParameterException",
     ("application-autoscaling", "InvalidParameterValue"): "ValidationException",
     ("rds-data", "InvalidParameterValue"): "BadRequestException",
+    ("sns", "InvalidParameterValue"): "InvalidParameter",
     ("ec2", "AccessDenied"): "UnauthorizedOperation",
 }
 _JSON_CODES = {
@@ -106,7 +108,7 @@ class ApiEndpoint:
             self._check_scope(signed, signature)
         if not exchange.service:
             raise ApiError("InvalidAction", f"aurora-mysql does not offer the service {service}.")
-        return principal, signed
+        return replace(principal, origin=exchange.origin), signed
 
     def _check_scope(self, signed: SignedRequest, signature: Signature) -> None:
         region = self._manager.region
@@ -133,6 +135,8 @@ class _Exchange:
     def __init__(self, request: web.Request) -> None:
         self._request = request
         self.id = str(uuid.uuid4())
+        # Any client can send X-Forwarded-For, so only the connection counts.
+        self.origin = Origin(request.remote or "", request.secure)
         #: boto3's name of the service, once it is known.
         self.service = ""
         if request.headers.get("smithy-protocol") == "rpc-v2-cbor":

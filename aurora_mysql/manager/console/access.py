@@ -38,6 +38,9 @@ class UserAccess:
             items += result[member]
         return items
 
+    def is_allowed(self, action: str, resource: str) -> bool:
+        return Call(self.manager, self.principal, {}).is_allowed(action, resource)
+
     def require(self, action: str, resource: str) -> None:
         Call(self.manager, self.principal, {}).require(action, resource)
 
@@ -69,7 +72,7 @@ class ClusterAccess:
         self.user.require(action, self.description["DBClusterArn"])
 
     def is_allowed(self, action: str) -> bool:
-        return self.user.manager.identities.is_allowed(self.user.principal, action, self.description["DBClusterArn"])
+        return self.user.is_allowed(action, self.description["DBClusterArn"])
 
     async def list_instances(self) -> list[Params]:
         filters = [{"Name": "db-cluster-id", "Values": [self.name]}]

@@ -5,9 +5,10 @@ from __future__ import annotations
 import hmac
 import math
 import secrets
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from aurora_mysql.iam.identities import CredentialsError, Identities, Principal
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.manager.core.errors import ApiError
 
 MAX_LOGINS, MAX_LOGINS_PER_USER = 256, 16
@@ -38,6 +39,10 @@ class Login:
 
     def has_expired(self, now_s: float) -> bool:
         return now_s - self.started_s > MAX_AGE_S or now_s - self.used_s > MAX_IDLE_S
+
+    def copy_for(self, origin: Origin) -> Login:
+        """Return the login as one request sees it. A browser's requests may come from different addresses."""
+        return replace(self, principal=replace(self.principal, origin=origin))
 
 
 class Logins:

@@ -7,7 +7,7 @@ import secrets
 import time
 
 from aurora_mysql.cluster.state.manager_dir import ADMIN_KEY_TABLE
-from aurora_mysql.iam.identities import generate_id, generate_secret
+from aurora_mysql.iam.identities import generate_id, generate_secret, set_groups
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.store import Document
 
@@ -41,5 +41,6 @@ def _install_administrator(document: Document) -> None:
     arn = f"arn:aws:iam::{identities['account']}:user/{name}"
     user = users.setdefault(name, {"id": generate_id("AIDA", 17), "arn": arn, "path": "/", "created_s": now_s})
     user.update(policies={"administrator": ALLOW_ALL}, attached=[])  # another policy might deny
+    set_groups(user, [])
     identities["keys"] = {key_id: other for key_id, other in identities["keys"].items() if other["user"] != name}
     identities["keys"][key["id"]] = {"user": name, "secret": key["secret"], "status": "Active", "created_s": now_s}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from dataclasses import dataclass, field
 from typing import Any, TypeVar, cast
@@ -11,11 +12,14 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.iam.identities import Identities, Principal
+from aurora_mysql.iam.request_context import RequestContext, describe_request
 from aurora_mysql.manager.core.clusters import ClusterRef, list_clusters
+from aurora_mysql.manager.core.condition_keys import describe_call
 from aurora_mysql.manager.core.errors import AccessDenied, ApiError, InvalidParameter
 from aurora_mysql.manager.core.large_values import convert_value
 from aurora_mysql.manager.core.models import load_model, validate_parameters
 from aurora_mysql.manager.core.store import Document, Store
+from aurora_mysql.manager.core.tags import get_tags_by_arn
 
 T = TypeVar("T")
 #: Parameters and results have the structure that boto3 uses. A time is a `datetime`, or in a result also Unix seconds.
@@ -31,15 +35,32 @@ class Call:
     params: Params
     action: str = ""
 
+    def is_allowed(self, action: str, resource: str) -> bool:
+        if self.principal is None:
+            return True
+        return self.manager.identities.is_allowed(
+            self.principal, action, resource, self.build_context(action, resource)
+        )
+
     def require(self, action: str, resource: str) -> None:
         """Raise AccessDenied unless the caller may perform `action`, such as "rds:AddTagsToResource"."""
-        if self.principal is not None and not self.manager.identities.is_allowed(self.principal, action, resource):
+        if self.principal is not None and not self.is_allowed(action, resource):
             raise AccessDenied(self.principal.arn, action, resource)
 
     def refuse_if_denied(self, resource: str) -> None:
         """Raise AccessDenied if a policy explicitly denies the running action on `resource`."""
-        if self.principal is not None and self.manager.identities.is_denied(self.principal, self.action, resource):
+        if self.principal is None:
+            return
+        if self.manager.identities.is_denied(
+            self.principal, self.action, resource, self.build_context(self.action, resource)
+        ):
             raise AccessDenied(self.principal.arn, self.action, resource)
+
+    def build_context(self, action: str, resource: str) -> RequestContext:
+        """Return the condition keys for one permission, apart from those that describe the caller."""
+        origin = None if self.principal is None else self.principal.origin
+        context = describe_request(origin, self.manager.region, time.time())
+        return context | describe_call(self.manager.document, self.action, self.params, action, resource)
 
 
 Handler = Callable[[Call], Awaitable[Params]]
@@ -121,7 +142,7 @@ class Manager:
     def identities(self) -> Identities:
         if not self.document["iam"]:
             raise ApiError("ServiceUnavailable", "This manager has not received the state yet. Try again.", status=503)
-        return Identities(self.document["iam"])
+        return Identities(self.document["iam"], get_tags_by_arn(self.document))
 
     @property
     def account(self) -> str:

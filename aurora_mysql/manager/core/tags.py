@@ -11,6 +11,10 @@ MAX_TAGS, MAX_KEY_CHARS, MAX_VALUE_CHARS = 50, 128, 256
 _TABLE = "tags"
 
 
+def get_tags_by_arn(document: Document) -> Mapping[str, Mapping[str, str]]:
+    return document[_TABLE]
+
+
 def list_tags(document: Document, arn: str) -> list[dict[str, str]]:
     return [{"Key": key, "Value": value} for key, value in document[_TABLE].get(arn, {}).items()]
 

@@ -7,14 +7,15 @@ and the others forward API calls to it. That rule only prevents needless competi
 from __future__ import annotations
 
 import asyncio
-import dataclasses
 import logging
 from collections.abc import Awaitable, Callable, Collection
+from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.cluster.fleet.state import read_claim
 from aurora_mysql.cluster.state.manager_dir import MANAGER_PEERS
 from aurora_mysql.iam.identities import Principal
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.manager.core import replica_state
 from aurora_mysql.manager.core.context import Manager, Params
 from aurora_mysql.manager.core.errors import ApiError
@@ -29,6 +30,10 @@ _CHECK_INTERVAL_S = 0.5
 #: The leader compares the replicas' versions after this many checks.
 _CHECKS_PER_COMPARISON = 4
 _REPLICA_TIMEOUT_S, _MACHINE_REQUEST_TIMEOUT_S, _FORWARD_TIMEOUT_S = 4.0, 10.0, 60.0
+#: The second request adds the caller's connection to the arguments of the first, which is all that older managers know.
+_INVOKE, _INVOKE_FROM = "invoke", "invoke_from"
+#: Managers recognize this text in the answers of other versions.
+_UNKNOWN_REQUEST = "The manager of {machine} doesn't know the request {operation}."
 
 
 class Coordinator:
@@ -167,12 +172,20 @@ class Coordinator:
         machine = self._leader_machine
         if machine in ("", self.own):
             raise _make_no_leader_error()
-        arguments = [None if principal is None else dataclasses.astuple(principal), service, name, params]
+        fields = principal and [principal.kind, principal.name, principal.id, principal.arn, principal.key_id]
+        arguments = [fields, service, name, params]
+        if principal is not None and principal.origin is not None:
+            try:
+                return await self._call_leader(machine, _INVOKE_FROM, [*arguments, principal.origin])
+            except ApiError as error:
+                if error.message != _UNKNOWN_REQUEST.format(machine=machine, operation=_INVOKE_FROM):
+                    raise
+        return await self._call_leader(machine, _INVOKE, arguments)
+
+    async def _call_leader(self, machine: str, operation: str, arguments: list[Any]) -> Params:
         try:
-            token = self._home.token()
-            return dict(
-                await call_peer(self._node_dir, token, machine, "invoke", arguments, timeout_s=_FORWARD_TIMEOUT_S)
-            )
+            request = self._node_dir, self._home.token(), machine, operation, arguments
+            return dict(await call_peer(*request, timeout_s=_FORWARD_TIMEOUT_S))
         except OSError:
             message = f"The leading manager on {machine} did not answer, so a change may or may not have been made."
             raise ApiError("ServiceUnavailable", message, status=503) from None
@@ -193,12 +206,13 @@ class Coordinator:
         for service in self._manager.services:
             if operation in service.machine_requests:
                 return await service.machine_requests[operation](self._manager, arguments)
-        if operation != "invoke":
-            raise ApiError("InvalidAction", f"The manager of {self.own} doesn't know the request {operation}.")
+        if operation not in (_INVOKE, _INVOKE_FROM):
+            raise ApiError("InvalidAction", _UNKNOWN_REQUEST.format(machine=self.own, operation=operation))
         if self._manager.forward is not None:
             raise _make_no_leader_error()
-        fields, service, name, params = arguments
-        principal = None if fields is None else Principal(*fields)
+        fields, service, name, params = arguments[:4]
+        origin = Origin(*arguments[4]) if operation == _INVOKE_FROM else None
+        principal = None if fields is None else replace(Principal(*fields), origin=origin)
         # The other manager has authenticated the caller with its own copy of the state, which may be old.
         if principal is not None and not self._manager.identities.is_active(principal):
             raise ApiError("InvalidClientTokenId", "The access key is unknown or inactive.", status=403)

@@ -19,7 +19,7 @@ _DEFAULT_DURATION_S = 3600
 async def get_caller_identity(call: Call) -> Params:
     """Return who signed the request. As in AWS, this needs no permission."""
     assert call.principal is not None
-    return {"UserId": _format_user_id(call.principal), "Account": call.manager.account, "Arn": call.principal.arn}
+    return {"UserId": call.principal.user_id, "Account": call.manager.account, "Arn": call.principal.arn}
 
 
 @SERVICE.action("AssumeRole", "RoleArn RoleSessionName DurationSeconds ExternalId", resources=lambda _: ())
@@ -29,7 +29,8 @@ async def assume_role(call: Call) -> Params:
     assert caller is not None
     name = params["RoleArn"].rpartition("/")[2]
     role = manager.document["iam"]["roles"].get(name)
-    if role is None or role["arn"] != params["RoleArn"] or not manager.identities.may_assume(caller, role):
+    context = call.build_context(call.action, params["RoleArn"])
+    if role is None or role["arn"] != params["RoleArn"] or not manager.identities.may_assume(caller, role, context):
         raise AccessDenied(caller.arn, "sts:AssumeRole", params["RoleArn"])
     if not re.fullmatch(r"[\w+=,.@-]{2,64}", params["RoleSessionName"], re.ASCII):
         raise InvalidParameter("RoleSessionName has 2 to 64 letters, digits and characters of _+=,.@-")
@@ -48,9 +49,5 @@ async def assume_role(call: Call) -> Params:
             "SessionToken": token,
             "Expiration": expires_s,
         },
-        "AssumedRoleUser": {"AssumedRoleId": _format_user_id(session), "Arn": arn},
+        "AssumedRoleUser": {"AssumedRoleId": session.user_id, "Arn": arn},
     }
-
-
-def _format_user_id(principal: Principal) -> str:
-    return principal.id if principal.kind == "users" else f"{principal.id}:{principal.arn.rpartition('/')[2]}"

@@ -17,6 +17,7 @@ from aurora_mysql.catalog import passwords
 from aurora_mysql.catalog.model import User
 from aurora_mysql.catalog.scram import ITERATIONS, SALT_BYTES, Verifier, find_verifier
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
 from aurora_mysql.postgresql.server.channel import Channel
@@ -37,7 +38,7 @@ async def authenticate(server: SqlServer, channel: Channel, name: str, address: 
     if server.settings.require_secure_transport and not is_secure:
         raise mysql_error(3159)
     account = server.authenticator.resolve_account(name, address, host)
-    is_verified = await _verify(server, channel, name, account)
+    is_verified = await _verify(server, channel, name, address, account)
     if account is not None:
         server.services.logins.record_attempt(account, host, is_verified)
     if account is None or not is_verified or (account.require_ssl and not is_secure):
@@ -50,7 +51,7 @@ async def authenticate(server: SqlServer, channel: Channel, name: str, address: 
     return account
 
 
-async def _verify(server: SqlServer, channel: Channel, name: str, account: User | None) -> bool:
+async def _verify(server: SqlServer, channel: Channel, name: str, address: str, account: User | None) -> bool:
     iam = server.authenticator.plugins.iam
     if account is not None and account.plugin in passwords.PASSWORD_PLUGINS:
         if not account.auth_string:
@@ -61,7 +62,8 @@ async def _verify(server: SqlServer, channel: Channel, name: str, account: User 
             password = (await _ask(channel, _CLEARTEXT)).removesuffix(b"\0")
             return await asyncio.to_thread(_matches_hash, account, password)
     elif account is not None and account.plugin == iam.name and channel.tls is not None:
-        return await iam.check(name, messages.Reader(await _ask(channel, _CLEARTEXT)).read_string()) is not None
+        token = messages.Reader(await _ask(channel, _CLEARTEXT)).read_string()
+        return iam.accepts(name, token, Origin(address, is_secure=True))
     # Like a real salt, the decoy's is the same in every attempt.
     salt = hmac.digest(server.settings.cluster_token.encode(), b"SCRAM decoy " + name.encode(), "sha256")[:SALT_BYTES]
     await _run_scram(channel, Verifier(salt, secrets.token_bytes(32), b""))

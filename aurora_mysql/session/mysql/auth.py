@@ -136,6 +136,7 @@ class Authenticator:
             handshake_plugin_name=plugin.name,
             account=target,
             secure=is_private,
+            address=host,
         )
         verified = await _run_plugin(io, plugin, info)
         if not verified and has_password(response) and plugin is not self.plugins.caching_sha2:

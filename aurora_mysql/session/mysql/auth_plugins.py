@@ -33,6 +33,7 @@ from mysql_mimic.auth import User as PluginUser
 from aurora_mysql.catalog.model import User
 from aurora_mysql.catalog.passwords import CACHING_SHA2, verify_sha2
 from aurora_mysql.iam.login_tokens import LoginRefusedError, TokenVerifier
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.session.tls import LoginKey
 
 log = logging.getLogger(__name__)
@@ -48,10 +49,14 @@ UNMATCHABLE_SHA2_HASH = "$A$005$" + "!" * 63
 
 @dataclass
 class LoginInfo(AuthInfo):
-    """The `AuthInfo` that every plugin receives. `secure` is True with TLS and on a Unix socket."""
+    """The `AuthInfo` that every plugin receives. `secure` is True with TLS and on a Unix socket.
+
+    `address` is the client's own, also behind the router or a gateway.
+    """
 
     account: User
     secure: bool
+    address: str
 
 
 @dataclass
@@ -184,16 +189,25 @@ class IamPlugin(AbstractClearPasswordAuthPlugin):
     def __init__(self) -> None:
         self.verifier: TokenVerifier | None = None
 
-    async def check(self, username: str, password: str) -> str | None:
+    async def auth(self, auth_info: AuthInfo | None = None) -> AuthState:
+        assert isinstance(auth_info, LoginInfo)
+        user, token = auth_info.username, auth_info.data.partition(b"\0")[0].decode()
+        yield Success(user) if self.accepts(user, token, Origin(auth_info.address, auth_info.secure)) else Forbidden()
+
+    def accepts(self, user: str, token: str, origin: Origin) -> bool:
         try:
             if self.verifier is None:
                 raise LoginRefusedError("IAM database authentication is not enabled for this cluster")
-            principal = self.verifier.verify(password, username, time.time())
+            principal = self.verifier.verify(token, user, origin, time.time())
         except LoginRefusedError as error:
-            log.info("IAM login of %r refused: %s", username, str(error))
-            return None
-        log.debug("IAM login of %r by %s", username, principal.arn)
-        return username
+            log.info("IAM login of %r refused: %s", user, str(error))
+            return False
+        log.debug("IAM login of %r by %s", user, principal.arn)
+        return True
+
+    async def check(self, username: str, password: str) -> str | None:
+        """Refuse, because the inherited method accepts everyone and a token can't be checked without its origin."""
+        return None
 
 
 class PluginRegistry(IdentityProvider):

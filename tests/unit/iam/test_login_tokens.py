@@ -9,6 +9,8 @@ import pytest
 
 from aurora_mysql.iam.identities import Identities, Principal
 from aurora_mysql.iam.login_tokens import CONNECT, LoginRefusedError, TokenVerifier
+from aurora_mysql.iam.request_context import Origin
+from aurora_mysql.iam.stored_policies import wrap_policy
 from tests.support.iam import format_policy, sign_token
 
 ADDRESS, QUERY, KEY = "127.0.9.1:3306", "Action=connect&DBUser=app", ("AKIAANN", "ann's secret")
@@ -39,11 +41,12 @@ def document():
     }
 
 
-def verify(document, token, user="app", resource_id="cluster-A"):
+def verify(document, token, user="app", resource_id="cluster-A", client="10.0.0.1", tags=None, cluster_tags=None):
     settings = {"region": "us-east-1", "resource_id": resource_id, "addresses": [ADDRESS], "hosts": ["db2"]}
     settings |= {"names": ["shop.cluster-", "shop.cluster-ro-", "shop-1."]}
-    settings["identities"] = Identities(document).extract(CONNECT)
-    return TokenVerifier(settings, ["[::1]:3307"]).verify(token, user, time.time())
+    settings["identities"] = Identities(document, tags).extract(CONNECT)
+    settings |= {} if cluster_tags is None else {"tags": cluster_tags}
+    return TokenVerifier(settings, ["[::1]:3307"]).verify(token, user, Origin(client, True), time.time())
 
 
 def test_tokens_for_the_own_endpoints_are_accepted(document):
@@ -100,6 +103,26 @@ def test_a_session_ends_with_its_token_or_its_role(document):
     document["roles"]["job"]["id"] = "ROLE2"
     with pytest.raises(LoginRefusedError, match="role is unknown"):
         verify(document, token)
+
+
+def test_conditions_see_the_client_and_the_tags(document):
+    condition = {
+        "IpAddress": {"aws:SourceIp": "10.0.0.0/24"},
+        "Bool": {"aws:SecureTransport": True},
+        "StringEqualsIfExists": {"aws:PrincipalTag/team": "blue", "aws:ResourceTag/stage": "test"},
+    }
+    own = format_policy(CONNECT, RESOURCE + "${aws:username}", condition=condition)
+    document["users"]["ann"]["policies"]["own"] = wrap_policy(own)
+    token = sign_token(KEY, ADDRESS, "Action=connect&DBUser=ann")
+    known = {"tags": {"arn:ann": {"team": "blue"}}, "cluster_tags": {"stage": "test"}}
+    assert verify(document, token, "ann", **known).name == "ann"
+    for change in (
+        *({"client": address} for address in ("10.0.1.1", "localhost")),
+        *({"tags": tags} for tags in ({"arn:ann": {"team": "red"}}, None)),
+        *({"cluster_tags": tags} for tags in ({"stage": "live"}, None)),
+    ):
+        with pytest.raises(LoginRefusedError, match="don't allow"):
+            verify(document, token, "ann", **known | change)
 
 
 def test_settings_have_only_the_secrets_that_logins_need(document):

@@ -1,4 +1,4 @@
-"""Find, name and list the users, roles and managed policies of the identities document."""
+"""Find, name and list the users, groups, roles and managed policies of the identities document."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from urllib.parse import quote
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
 from aurora_mysql.iam.policies import PolicyError, validate_policy
+from aurora_mysql.iam.stored_policies import check_size, unwrap_policy, wrap_policy
 from aurora_mysql.iam.trust import revoke_principal
 from aurora_mysql.manager.core.context import Call, Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
@@ -21,7 +22,7 @@ from aurora_mysql.manager.core.tags import add_tags, list_tags, remove_tags
 
 Record = dict[str, Any]
 
-#: The limit for each of users, roles and managed policies.
+#: The limit for each of users, groups, roles and managed policies.
 MAX_ENTITIES = 1000
 MAX_DESCRIPTION_CHARS = 1000
 PAGING = "Marker MaxItems"
@@ -30,11 +31,16 @@ _PATH = re.compile(r"/|/[\x21-\x7e]{1,510}/")
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """Users or roles. `title` is the word in the names of actions and parameters. Names are case-insensitive."""
+    """Users, groups or roles. `title` is the word in the names of actions and parameters. Names ignore case."""
 
     title: str
     table: str
     id_prefix: str
+    max_name_chars: int = 64
+
+    def get_table(self, document: Document) -> dict[str, Record]:
+        table: dict[str, Record] = document["iam"].get(self.table, {})
+        return table
 
     def get_name(self, call: Call) -> str:
         """Return the name in the request. Some actions on users default to the caller."""
@@ -46,7 +52,7 @@ class Kind:
 
     def try_resolve(self, document: Document, name: str) -> str | None:
         """Return the name as it is stored, or None if nothing has it."""
-        return find_name(document["iam"][self.table], name)
+        return find_name(self.get_table(document), name)
 
     def find(self, call: Call, document: Document) -> tuple[str, Record]:
         """Return the stored name and the record that the request names. Raises ApiError."""
@@ -73,10 +79,10 @@ class Kind:
             raise ApiError("EntityAlreadyExists", f"{self.title} with name {name} already exists.")
 
     def add(self, call: Call, document: Document) -> tuple[str, Record]:
-        """Store a new user or role with its tags, and return its name and record. Raises ApiError."""
-        name, path = check_name(self.get_name(call), 64), check_path(call.params.get("Path", "/"))
+        """Store a new user, group or role with its tags, and return its name and record. Raises ApiError."""
+        name, path = check_name(self.get_name(call), self.max_name_chars), check_path(call.params.get("Path", "/"))
         self.check_unused(document, name)
-        table = document["iam"][self.table]
+        table = document["iam"].setdefault(self.table, {})
         check_quota(len(table) + 1, MAX_ENTITIES, self.table)
         table[name] = {
             "id": generate_id(self.id_prefix, 17),
@@ -89,6 +95,18 @@ class Kind:
         add_initial_tags(call, document, self.title, table[name]["arn"])
         return name, table[name]
 
+    def rename(self, call: Call, document: Document) -> tuple[str, Record]:
+        """Give a user or group the request's new name and path, and return its new name and record. Raises ApiError."""
+        name, record = self.find(call, document)
+        new_name = check_name(call.params.get(f"New{self.title}Name", name), self.max_name_chars)
+        path = check_path(call.params.get("NewPath") or record["path"])
+        arn, table = self.format_arn(call, path, new_name), self.get_table(document)
+        call.require(call.action, arn)
+        del table[name]
+        self.check_unused(document, new_name)
+        table[new_name] = record | {"arn": arn, "path": path}
+        return new_name, table[new_name]
+
     def remove(self, call: Call, document: Document) -> None:
         name, record = self.find(call, document)
         if record["policies"] or record["attached"]:
@@ -99,7 +117,7 @@ class Kind:
             role["trust"] = revoke_principal(role["trust"], record["arn"])
 
     def describe(self, document: Document, name: str) -> Params:
-        """Return the members that the shapes User and Role share."""
+        """Return the members that the shapes User, Group and Role have."""
         record = document["iam"][self.table][name]
         return {
             f"{self.title}Name": name,
@@ -112,17 +130,24 @@ class Kind:
 
     def list_names(self, call: Call) -> list[str]:
         """Return the names that match the request's PathPrefix."""
-        table = call.manager.document["iam"][self.table]
+        table = self.get_table(call.manager.document)
         return sorted(name for name, record in table.items() if has_path_prefix(call, record))
 
 
 USER, ROLE = Kind("User", "users", "AIDA"), Kind("Role", "roles", "AROA")
+GROUP = Kind("Group", "groups", "AGPA", max_name_chars=128)
+KINDS = (USER, GROUP, ROLE)
 
 
 def find_name(names: Iterable[str], name: str) -> str | None:
     """Return the one of `names` that equals `name` apart from case, or None."""
     wanted = name.lower()
     return next((stored for stored in names if stored.lower() == wanted), None)
+
+
+def list_own_policies(document: Document) -> dict[str, Record]:
+    """Return the account's managed policies by ARN. The table also has copies of AWS's, for older releases."""
+    return {arn: policy for arn, policy in document["iam"]["policies"].items() if arn not in AWS_POLICIES}
 
 
 def find_policy(document: Document, arn: str) -> Record:
@@ -161,9 +186,9 @@ def build_page(call: Call, member: str, items: Sequence[Any], *order: str, is_de
     return page | {"IsTruncated": page["Marker"] is not None}
 
 
-def encode_policy(text: str) -> str:
-    """Return a policy as IAM returns it: percent-encoded."""
-    return quote(text, safe="")
+def encode_policy(stored: str) -> str:
+    """Return a stored policy as IAM returns it: percent-encoded."""
+    return quote(unwrap_policy(stored), safe="")
 
 
 def no_such_entity(subject: str) -> ApiError:
@@ -189,11 +214,13 @@ def check_description(text: str) -> str:
 
 
 def check_policy(text: str, *, is_trust_policy: bool = False) -> str:
+    """Return the stored form of a new policy. Raises ApiError."""
     try:
         validate_policy(text, is_trust_policy)
+        check_size(text, is_trust_policy)
     except PolicyError as error:
         raise ApiError("MalformedPolicyDocument", f"The policy can't be used: {error}.") from None
-    return text
+    return wrap_policy(text, is_trust_policy)
 
 
 def check_quota(count: int, limit: int, what: str) -> None:

@@ -6,6 +6,7 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.iam.login_tokens import CONNECT, SETTINGS_NAME
 from aurora_mysql.manager.core.clusters import INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
+from aurora_mysql.manager.core.tags import get_tags_by_arn
 from aurora_mysql.manager.services.rds.custom_endpoints import list_custom_endpoints
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.addresses import format_endpoint
@@ -33,6 +34,7 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
         "hosts": _list_machine_hosts(cluster) if cluster.is_home and manager.has_several_machines else [],
         "names": [name.lower() for name in names],
         "identities": manager.identities.extract(CONNECT),
+        "tags": get_tags_by_arn(manager.document).get(attributes["DBClusterArn"], {}),
     }
 
 

@@ -1,15 +1,16 @@
-"""IAM's actions that give users and roles their inline and attached policies."""
+"""IAM's actions that give users, groups and roles their inline and attached policies."""
 
 from __future__ import annotations
 
 from functools import partial
 
-from aurora_mysql.iam.policies import MAX_POLICY_CHARS
+from aurora_mysql.iam.identities import get_inline_policies
+from aurora_mysql.iam.policies import MAX_POLICY_CHARS, count_chars
+from aurora_mysql.iam.stored_policies import unwrap_policy
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.services.iam.entities import (
+    KINDS,
     PAGING,
-    ROLE,
-    USER,
     Kind,
     Record,
     build_page,
@@ -31,9 +32,9 @@ MAX_ATTACHED_POLICIES = 20
 async def put_inline_policy(kind: Kind, call: Call) -> Params:
     name, text = check_name(call.params["PolicyName"], 128), check_policy(call.params["PolicyDocument"])
     async with call.manager.store.change() as document:
-        policies = kind.find(call, document)[1]["policies"]
-        policies[find_name(policies, name) or name] = text
-        chars = sum(len(word) for policy in policies.values() for word in policy.split())
+        _, entity = kind.find(call, document)
+        entity["policies"][find_name(entity["policies"], name) or name] = text
+        chars = sum(count_chars(unwrap_policy(policy)) for policy in get_inline_policies(entity).values())
         check_quota(chars, MAX_POLICY_CHARS, f"characters in the inline policies of a {kind.title.lower()}")
     return {}
 
@@ -45,7 +46,7 @@ async def get_inline_policy(kind: Kind, call: Call) -> Params:
 
 
 async def list_inline_policies(kind: Kind, call: Call) -> Params:
-    return build_page(call, "PolicyNames", sorted(kind.find(call, call.manager.document)[1]["policies"]))
+    return build_page(call, "PolicyNames", sorted(get_inline_policies(kind.find(call, call.manager.document)[1])))
 
 
 async def delete_inline_policy(kind: Kind, call: Call) -> Params:
@@ -58,8 +59,11 @@ async def delete_inline_policy(kind: Kind, call: Call) -> Params:
 async def attach_policy(kind: Kind, call: Call) -> Params:
     async with call.manager.store.change() as document:
         attached = kind.find(call, document)[1]["attached"]
-        if (arn := find_policy(document, call.params["PolicyArn"])["arn"]) not in attached:
-            attached.append(arn)
+        policy = find_policy(document, call.params["PolicyArn"])
+        if policy["arn"] not in attached:
+            attached.append(policy["arn"])
+        # An older manager fails on a built-in policy that it doesn't know, unless the state has a copy.
+        document["iam"]["policies"].setdefault(policy["arn"], policy)
         check_quota(len(attached), MAX_ATTACHED_POLICIES, f"policies per {kind.title.lower()}")
     return {}
 
@@ -81,7 +85,7 @@ async def detach_policy(kind: Kind, call: Call) -> Params:
 
 
 def _find_inline_name(call: Call, entity: Record) -> str:
-    if (name := find_name(entity["policies"], call.params["PolicyName"])) is None:
+    if (name := find_name(get_inline_policies(entity), call.params["PolicyName"])) is None:
         raise no_such_entity(f"The inline policy with name {call.params['PolicyName']}")
     return name
 
@@ -100,5 +104,5 @@ def _register(kind: Kind) -> None:
         SERVICE.action(name, f"{title}Name {accepts}", kind.list_arns)(partial(handler, kind))
 
 
-_register(USER)
-_register(ROLE)
+for _kind in KINDS:
+    _register(_kind)

@@ -10,15 +10,15 @@ from collections.abc import Iterator
 from aurora_mysql.iam.identities import generate_id
 from aurora_mysql.iam.managed_policies import AWS_POLICIES
 from aurora_mysql.iam.policies import PolicyError, validate_policy
+from aurora_mysql.iam.stored_policies import unwrap_policy
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import list_tags, remove_tags
 from aurora_mysql.manager.services.iam.entities import (
+    KINDS,
     MAX_ENTITIES,
     PAGING,
-    ROLE,
-    USER,
     Record,
     add_initial_tags,
     build_page,
@@ -32,6 +32,7 @@ from aurora_mysql.manager.services.iam.entities import (
     find_own_policy,
     find_policy,
     has_path_prefix,
+    list_own_policies,
     list_policy_arns,
     no_such_entity,
 )
@@ -63,11 +64,11 @@ async def create_policy(call: Call) -> Params:
     }
     policy["default"] = _add_version(policy, params["PolicyDocument"])
     async with call.manager.store.change() as document:
-        policies = document["iam"]["policies"]
+        policies = list_own_policies(document)
         if find_name((other["name"] for other in policies.values()), policy["name"]) is not None:
             raise ApiError("EntityAlreadyExists", f"A policy with name {policy['name']} already exists.")
         check_quota(len(policies) + 1, MAX_ENTITIES, "managed policies")
-        policies[arn] = policy
+        document["iam"]["policies"][arn] = policy
         add_initial_tags(call, document, "Policy", arn)
     return {"Policy": _describe(document, policy, 0)}
 
@@ -81,7 +82,7 @@ async def get_policy(call: Call) -> Params:
 @SERVICE.action("ListPolicies", f"Scope OnlyAttached PathPrefix {PAGING}")
 async def list_policies(call: Call) -> Params:
     document = call.manager.document
-    own, counts = document["iam"]["policies"], _count_attachments(document)
+    own, counts = list_own_policies(document), _count_attachments(document)
     policies = {"Local": own, "AWS": AWS_POLICIES, "All": own | AWS_POLICIES}.get(call.params.get("Scope", "All"))
     if policies is None:
         raise InvalidParameter("Scope must be All, AWS or Local.")
@@ -100,7 +101,7 @@ async def delete_policy(call: Call) -> Params:
         if len(find_own_policy(document, arn)["versions"]) > 1:
             raise ApiError("DeleteConflict", "Delete the policy's versions other than the default first.")
         if _count_attachments(document)[arn]:
-            raise ApiError("DeleteConflict", "Detach the policy from all users and roles first.")
+            raise ApiError("DeleteConflict", "Detach the policy from all users, groups and roles first.")
         remove_tags(document, arn)
         del document["iam"]["policies"][arn]
     return {}
@@ -110,9 +111,9 @@ async def delete_policy(call: Call) -> Params:
 async def list_entities_for_policy(call: Call) -> Params:
     document = call.manager.document
     arn = find_policy(document, call.params["PolicyArn"])["arn"]
-    result: Params = {"PolicyGroups": [], "IsTruncated": False}
-    for kind in (USER, ROLE):
-        table = document["iam"][kind.table]
+    result: Params = {"IsTruncated": False}
+    for kind in KINDS:
+        table = kind.get_table(document)
         names = kind.list_names(call) if call.params.get("EntityFilter", kind.title) == kind.title else []
         result[f"Policy{kind.title}s"] = [
             {f"{kind.title}Name": name, f"{kind.title}Id": table[name]["id"]}
@@ -169,7 +170,7 @@ async def _report_invalid_policies(manager: Manager) -> None:
     """Log each stored policy that would be refused as a new one. Its valid parts still apply."""
     for title, text, is_trust_policy in _list_stored_policies(manager.document):
         try:
-            validate_policy(text, is_trust_policy)
+            validate_policy(unwrap_policy(text), is_trust_policy)
         except PolicyError as error:
             log.warning("correct the %s: %s", title, error)
 
@@ -179,12 +180,12 @@ SERVICE.on_start.append(_report_invalid_policies)
 
 def _list_stored_policies(document: Document) -> Iterator[tuple[str, str, bool]]:
     """Yield a title and the text of each policy, and whether it is a trust policy."""
-    for entity in (entity for kind in (USER, ROLE) for entity in document["iam"][kind.table].values()):
+    for entity in (entity for kind in KINDS for entity in kind.get_table(document).values()):
         for name, text in entity["policies"].items():
             yield f"inline policy {name} of {entity['arn']}", text, False
         if "trust" in entity:
             yield f"trust policy of {entity['arn']}", entity["trust"], True
-    for arn, policy in document["iam"]["policies"].items():
+    for arn, policy in list_own_policies(document).items():
         yield f"policy {arn}", policy["versions"][policy["default"]], False
 
 
@@ -205,7 +206,7 @@ def _find_version(call: Call, policy: Record) -> str:
 
 
 def _count_attachments(document: Document) -> Counter[str]:
-    entities = (entity for kind in (USER, ROLE) for entity in document["iam"][kind.table].values())
+    entities = (entity for kind in KINDS for entity in kind.get_table(document).values())
     return Counter(arn for entity in entities for arn in entity["attached"])
 
 

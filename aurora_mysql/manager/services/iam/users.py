@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import time
+from functools import partial
 
-from aurora_mysql.iam.identities import generate_id, generate_secret
+from aurora_mysql.iam.identities import generate_id, generate_secret, get_groups
 from aurora_mysql.iam.trust import rename_principal
 from aurora_mysql.manager.core.context import Call, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
@@ -15,8 +16,6 @@ from aurora_mysql.manager.services.iam.entities import (
     USER,
     Record,
     build_page,
-    check_name,
-    check_path,
     check_quota,
     no_such_entity,
 )
@@ -49,13 +48,8 @@ async def list_users(call: Call) -> Params:
 async def update_user(call: Call) -> Params:
     async with call.manager.store.change() as document:
         name, user = USER.find(call, document)
-        new_name = check_name(call.params.get("NewUserName", name), 64)
-        path = check_path(call.params.get("NewPath") or user["path"])
-        arn = USER.format_arn(call, path, new_name)
-        call.require("iam:UpdateUser", arn)
-        del document["iam"]["users"][name]
-        USER.check_unused(document, new_name)
-        document["iam"]["users"][new_name] = user | {"arn": arn, "path": path}
+        new_name, renamed = USER.rename(call, document)
+        arn = renamed["arn"]
         for key in _list_keys(document, name).values():
             key["user"] = new_name
         for role in document["iam"]["roles"].values():
@@ -69,7 +63,9 @@ async def update_user(call: Call) -> Params:
 @SERVICE.action("DeleteUser", "UserName", USER.list_arns)
 async def delete_user(call: Call) -> Params:
     async with call.manager.store.change() as document:
-        name, _ = USER.find(call, document)
+        name, user = USER.find(call, document)
+        if get_groups(user):
+            raise ApiError("DeleteConflict", f"Remove {name} from all groups first.")
         if _list_keys(document, name):
             raise ApiError("DeleteConflict", f"Delete the access keys of {name} first.")
         USER.remove(call, document)
@@ -112,11 +108,28 @@ async def delete_access_key(call: Call) -> Params:
     return {}
 
 
-@SERVICE.action("ListGroupsForUser", f"UserName {PAGING}", USER.list_arns)
-async def list_groups_for_user(call: Call) -> Params:
-    """Return no groups, because none can be created. Terraform asks before it deletes a user."""
+async def list_other_credentials(member: str, call: Call) -> Params:
+    """Return an empty list, because a user has only access keys. Terraform asks before it deletes a user by force."""
     USER.find(call, call.manager.document)
-    return build_page(call, "Groups", [])
+    return build_page(call, member, [])
+
+
+for _member in ("SSHPublicKeys", "MFADevices", "ServiceSpecificCredentials"):
+    SERVICE.action(f"List{_member}", f"UserName {PAGING}", USER.list_arns)(partial(list_other_credentials, _member))
+SERVICE.action("ListSigningCertificates", f"UserName {PAGING}", USER.list_arns)(
+    partial(list_other_credentials, "Certificates")
+)
+
+
+@SERVICE.action("ListVirtualMFADevices", f"AssignmentStatus {PAGING}")
+async def list_virtual_mfa_devices(call: Call) -> Params:
+    return build_page(call, "VirtualMFADevices", [])
+
+
+@SERVICE.action("DeleteLoginProfile", "UserName", USER.list_arns)
+async def delete_login_profile(call: Call) -> Params:
+    """Report that the user has no console password, because none can be set."""
+    raise no_such_entity(f"The login profile of {USER.find(call, call.manager.document)[0]}")
 
 
 def _list_keys(document: Document, user: str) -> dict[str, Record]:

@@ -1,0 +1,132 @@
+"""Run the last release's IAM code on this version's identities, and forward calls between the two versions."""
+
+from __future__ import annotations
+
+import importlib
+import json
+import subprocess
+import sys
+import time
+from dataclasses import astuple, replace
+from types import SimpleNamespace
+
+import msgpack
+import pytest
+
+from aurora_mysql.iam.identities import Identities
+from aurora_mysql.iam.login_tokens import CONNECT
+from aurora_mysql.iam.request_context import Origin, describe_request
+from aurora_mysql.iam.stored_policies import MAX_CONDITIONAL_POLICY_CHARS
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.replication import coordinator
+from tests.support.cluster import ROOT
+from tests.support.iam import format_policy
+from tests.support.installation import LAST_RELEASE
+from tests.support.local_api import open_api
+
+ALLOW = {"Effect": "Allow", "Action": "*", "Resource": "*"}
+OFFICE, ELSEWHERE = Origin("10.0.0.1", True), Origin("10.9.0.1", True)
+IN_OFFICE = {"IpAddress": {"aws:SourceIp": "10.0.0.0/24"}}
+OUTSIDE = {"NotIpAddress": {"aws:SourceIp": "10.0.0.0/24"}}
+MODULES = (
+    "iam/policies",
+    "iam/managed_policies",
+    "iam/signatures",
+    "iam/identities",
+    "manager/replication/coordinator",
+)
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    """Return the released modules that decide and forward. They import the rest from this version."""
+    package = tmp_path_factory.mktemp("released") / "released_iam"
+    package.mkdir()
+    for module in MODULES:
+        source = subprocess.check_output(
+            ["git", "-C", ROOT, "show", f"{LAST_RELEASE}:aurora_mysql/{module}.py"], text=True
+        )
+        (package / f"{module.rpartition('/')[2]}.py").write_text(source.replace("aurora_mysql.iam.", "released_iam."))
+    sys.path.insert(0, str(package.parent))
+    try:
+        return SimpleNamespace(
+            **{n: importlib.import_module(f"released_iam.{n}") for n in ("identities", "coordinator")}
+        )
+    finally:
+        sys.path.remove(str(package.parent))
+
+
+@pytest.fixture
+def api(tmp_path):
+    """Return the API with a user of each kind. All but `member` may do everything from the office."""
+    with open_api(tmp_path) as api:
+        api.create_user("plain", ALLOW)
+        api.create_user("allowed", ALLOW | {"Condition": IN_OFFICE})
+        api.create_user("denied", ALLOW, ALLOW | {"Effect": "Deny", "Condition": OUTSIDE})
+        api.create_user("member", ALLOW)
+        api.call("iam:CreateGroup", GroupName="locked")
+        api.call(
+            "iam:PutGroupPolicy", GroupName="locked", PolicyName="no", PolicyDocument=format_policy("*", effect="Deny")
+        )
+        api.call("iam:AddUserToGroup", GroupName="locked", UserName="member")
+        api.call("iam:AttachUserPolicy", UserName="plain", PolicyArn="arn:aws:iam::aws:policy/AmazonSNSFullAccess")
+        yield api
+
+
+def list_admitted(api, is_admitted):
+    return [name for name in ("plain", "allowed", "denied", "member") if is_admitted(api.find_principal(name))]
+
+
+def test_the_release_grants_nothing_that_it_cannot_evaluate(api, released):
+    old = released.identities.Identities(api.manager.document["iam"])
+    extracts = (old.extract(CONNECT), api.manager.identities.extract(CONNECT))
+    for reader in (old, *map(released.identities.Identities, extracts)):
+        assert list_admitted(api, lambda user, reader=reader: reader.is_allowed(user, CONNECT, "arn:x")) == ["plain"]
+    for extract in extracts:
+        new, context = Identities(extract), describe_request(ELSEWHERE, "r", time.time())
+        assert list_admitted(api, lambda user, new=new, c=context: new.is_allowed(user, CONNECT, "arn:x", c)) == [
+            "plain"
+        ]
+    statement = {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": "*", "Condition": IN_OFFICE}
+    api.call("iam:CreateRole", RoleName="job", AssumeRolePolicyDocument=json.dumps({"Statement": statement}))
+    assert not old.may_assume(api.find_principal("plain"), api.manager.document["iam"]["roles"]["job"])
+
+
+def test_the_release_reads_the_longest_policy_with_a_condition(api, released):
+    def put(chars):
+        text = json.dumps({"Id": "", "Statement": ALLOW | {"Condition": IN_OFFICE}}, separators=(",", ":"))
+        text = text.replace('""', f'"{"x" * (chars - len(text))}"')
+        return api.try_call("iam:PutUserPolicy", UserName="allowed", PolicyName="own", PolicyDocument=text)
+
+    assert [put(MAX_CONDITIONAL_POLICY_CHARS + extra) for extra in (1, 0)] == ["MalformedPolicyDocument", None]
+    assert "allowed" not in released.identities.Identities(api.manager.document["iam"]).extract(CONNECT)["users"]
+
+
+@pytest.mark.parametrize(("old_follower", "old_leader"), [(False, False), (False, True), (True, False)])
+def test_forwarded_calls(api, released, monkeypatch, old_follower, old_leader):
+    sender, receiver = (released.coordinator if is_old else coordinator for is_old in (old_follower, old_leader))
+    follower, leader = sender.Coordinator(api.manager, None), receiver.Coordinator(api.manager, None)
+    follower._node_dir, leader._node_dir = SimpleNamespace(name="a"), SimpleNamespace(name="b")
+    follower._leader_machine, follower._home = "b", SimpleNamespace(token=str)
+    if old_leader:
+
+        async def invoke(principal, *request):
+            return await api.manager.invoke(api.find_principal(principal.name), *request)
+
+        leader._manager = SimpleNamespace(services=(), forward=None, identities=api.manager.identities, invoke=invoke)
+
+    async def call_peer(_node_dir, _token, _machine, *request, timeout_s):
+        return await leader._handle(*msgpack.unpackb(msgpack.packb(request)))
+
+    def is_admitted(user, origin):
+        user = released.identities.Principal(*astuple(user)[:5]) if old_follower else replace(user, origin=origin)
+        try:
+            return bool(api.run(follower._forward(user, "iam", "ListUsers", {}))["Users"])
+        except ApiError as error:
+            assert error.code == "AccessDenied"
+            return False
+
+    monkeypatch.setattr(sender, "call_peer", call_peer)
+    expected = ["plain"] if old_follower or old_leader else ["plain", "allowed", "denied"]
+    assert list_admitted(api, lambda user: is_admitted(user, OFFICE)) == expected
+    assert list_admitted(api, lambda user: is_admitted(user, ELSEWHERE)) == ["plain"]
