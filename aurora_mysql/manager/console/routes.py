@@ -13,6 +13,7 @@ from urllib.parse import parse_qsl, quote, urlsplit
 from aiohttp import web
 
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.manager.console.access import UserAccess
 from aurora_mysql.manager.console.commands import COMMANDS, Question
 from aurora_mysql.manager.console.hosts import is_own_host, read_certificate_names
@@ -121,7 +122,8 @@ class Console:
             self._logins.end_revoked(self._manager.identities, time.time())
 
     def _find_login(self, request: web.Request) -> Login | None:
-        return self._logins.resume(request.cookies.get(_name_cookie(request, "session"), ""), time.time())
+        login = self._logins.resume(request.cookies.get(_name_cookie(request, "session"), ""), time.time())
+        return login and login.copy_for(Origin(request.remote or "", request.secure))
 
     async def _send_static(self, request: web.Request) -> web.Response:
         name = request.match_info["file"]
