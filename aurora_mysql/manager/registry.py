@@ -54,6 +54,7 @@ _MODULES = (
     "cloudwatch.metrics",
     "cloudwatch.alarms",
     "logs.groups",
+    "logs.group_settings",
     "logs.downloads",
 )
 
