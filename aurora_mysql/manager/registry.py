@@ -19,6 +19,7 @@ _MODULES = (
     "rds.events",
     "rds.event_subscriptions",
     "rds.replication_events",
+    "rds.health_events",
     "rds.tags",
     "rds.subnet_groups",
     "rds.custom_endpoints",

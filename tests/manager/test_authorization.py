@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster
 
 UNSIGNED_CODES = ("MissingAuthenticationToken", "MissingAuthenticationTokenException")
 WRONG_SIGNATURE_CODES = ("SignatureDoesNotMatch", "InvalidSignatureException")
-DENIED_CODES = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation")
+DENIED_CODES = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "AuthorizationError")
 #: As in AWS, anyone with valid credentials may ask who they are.
 OPEN_ACTIONS = {("sts", "GetCallerIdentity")}
 

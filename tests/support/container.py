@@ -1,10 +1,12 @@
-"""A disposable systemd container that overlays this machine's file system and has no network."""
+"""A disposable systemd container that overlays this machine's file system and reaches no other machine."""
 
 from __future__ import annotations
 
 import os
 import shutil
+import signal
 import subprocess
+import sysconfig
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -12,23 +14,27 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import wait_for
+from tests.support.installation import CARGO_HOME, MATURIN, copy_project, find_rust
 
+PACKAGES = Path(sysconfig.get_path("purelib"))
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 class Container:
     """A container with its files in `root`, and bind mounts of host directories by container path.
 
-    The mounts are read-only. The host directory `writable` is mounted at its own path.
+    The mounts are read-only. The host directory `writable` is mounted at its own path. `network` is the path of a
+    network namespace to join; without it, the container has only loopback.
     """
 
-    def __init__(self, root: Path, mounts: Mapping[str, Path], writable: Path) -> None:
+    def __init__(self, root: Path, mounts: Mapping[str, Path], writable: Path, network: str = "") -> None:
         self.root, self._mounts, self._writable = root, mounts, writable
+        self._network = f"--network-namespace-path={network}" if network else "--private-network"
         self._process: subprocess.Popen[bytes] | None = None
 
     def boot(self) -> None:
         """Boot and wait for the services. Skip the test if containers cannot run."""
-        command = ["systemd-nspawn", "--boot", "--private-network", "--register=no", "--keep-unit", "--link-journal=no"]
+        command = ["systemd-nspawn", "--boot", self._network, "--register=no", "--keep-unit", "--link-journal=no"]
         command += [f"--directory={self.root}", "--hostname=localhost", "--console=passive"]
         command += [f"--bind-ro={outside}:{inside}" for inside, outside in self._mounts.items()]
         command.append(f"--bind={self._writable}")
@@ -46,6 +52,18 @@ class Container:
         assert self._process is not None
         found = subprocess.run(["pgrep", "-x", "systemd", "-P", str(self._process.pid)], capture_output=True, text=True)
         return found.stdout.strip()
+
+    def open_shell(self) -> subprocess.Popen[str]:
+        """Start a root shell that reads commands from its standard input."""
+        command = ["nsenter", "--all", "--target", self._init(), "bash"]
+        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        return subprocess.Popen(command, env={"PATH": _PATH, "LANG": "C.UTF-8", "HOME": "/root"}, text=True, **pipes)
+
+    def cut_power(self) -> None:
+        """Kill every process at once."""
+        os.kill(int(self._init()), signal.SIGKILL)
+        assert self._process is not None
+        self._process.wait(60)
 
     def run(self, commands: str) -> subprocess.CompletedProcess[str]:
         """Run `commands` as root in a shell that stops at the first failure."""
@@ -65,7 +83,7 @@ class Container:
 
 
 @contextmanager
-def container(directory: Path, shown: Mapping[str, Path], writable: Path) -> Iterator[Container]:
+def container(directory: Path, shown: Mapping[str, Path], writable: Path, network: str = "") -> Iterator[Container]:
     """Yield an unbooted container without the host's services. Skip the test if that is impossible."""
     if os.geteuid() != 0 or shutil.which("systemd-nspawn") is None:
         pytest.skip("a container needs root and systemd-nspawn")
@@ -85,6 +103,30 @@ def container(directory: Path, shown: Mapping[str, Path], writable: Path) -> Ite
         for enabled in (root / "etc/systemd/system").glob("*.wants"):
             shutil.rmtree(enabled)
         (root / "etc/machine-id").write_text(f"{os.urandom(16).hex()}\n")
-        found = Container(root, shown, writable)
+        found = Container(root, shown, writable, network)
         stack.callback(found.shut_down)
         yield found
+
+
+def list_build_mounts() -> dict[str, Path]:
+    """Return the mounts for `prepare_checkout`. Cargo reuses a build only if it finds everything at the same paths."""
+    rust = {str(path): path for path in (CARGO_HOME, find_rust()) if not path.is_relative_to("/usr")}
+    return {"/opt/packages": PACKAGES, **rust}
+
+
+def prepare_checkout(root: Path) -> None:
+    """Create a checkout under `root`, and link the tests' packages so that installation needs no network."""
+    copy_project(root / "srv/checkout")
+    shutil.copy(MATURIN, root / "usr/local/bin")
+    (root / "etc/cargo-environment").write_text(f"CARGO_HOME={CARGO_HOME}\nCARGO_NET_OFFLINE=true\n")
+    path = f"/usr/local/bin:{find_rust()}/bin:/usr/sbin:/usr/bin"
+    (root / "etc/sudoers.d/cargo").write_text(f'Defaults env_file=/etc/cargo-environment, secure_path="{path}"\n')
+    site = root / f"opt/aurora-mysql/lib/python{sysconfig.get_python_version()}/site-packages"
+    site.mkdir(parents=True)
+    for entry in PACKAGES.iterdir():
+        if not entry.name.startswith(("aurora_mysql", "__", "pip")):
+            (site / entry.name).symlink_to(f"/opt/packages/{entry.name}")
+    options = "no-deps = 1\nno-index = 1\nno-build-isolation = 0\n"
+    (root / "opt/aurora-mysql/pip.conf").write_text(f"[install]\n{options}")
+    (root / "etc/apt/apt.conf.d/99-offline").write_text('APT::Get::Simulate "true";\n')
+    (root / "usr/local/bin/python3").unlink(missing_ok=True)

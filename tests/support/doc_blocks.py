@@ -21,6 +21,10 @@ MARKS = {
     "foreground": "it keeps running in the first terminal, and is ready once it prints the expected output",
     "fails": "its last command fails; the expected output is the end of its output",
     "repeat": "it is retried until the output matches, since readers and new writers take a moment",
+    **dict.fromkeys(
+        ("each machine", "first machine", "other machines", "repeat on the first machine", "applications"),
+        "scripts/compliance/production runs it there",
+    ),
     "not run": "it needs something that the tests don't provide, such as another server",
 }
 _BLOCK = re.compile(

@@ -46,6 +46,7 @@ _SERVICE_CODES = {
     ("application-autoscaling", "InvalidParameterValue"): "ValidationException",
     ("rds-data", "InvalidParameterValue"): "BadRequestException",
     ("sns", "InvalidParameterValue"): "InvalidParameter",
+    ("sns", "AccessDenied"): "AuthorizationError",
     ("ec2", "AccessDenied"): "UnauthorizedOperation",
 }
 _JSON_CODES = {

@@ -42,8 +42,11 @@ class Network:
         self._ip(CLIENT, "link add name switch type bridge", f"addr add {address(CLIENT)}/24 dev switch")
         self._ip(CLIENT, "link set switch up")
 
+    def get_path(self, host: int) -> str:
+        return f"/run/netns/{self._prefix}-{host}"
+
     def command(self, host: int, *words: str) -> list[str]:
-        return ["nsenter", f"--net=/run/netns/{self._prefix}-{host}", *words]
+        return ["nsenter", f"--net={self.get_path(host)}", *words]
 
     def _ip(self, host: int, *lines: str) -> None:
         subprocess.run(self.command(host, "ip", "-batch", "-"), input="\n".join(lines), text=True, check=True)
@@ -62,7 +65,7 @@ class Network:
     @contextmanager
     def inside(self, host: int = CLIENT) -> Iterator[None]:
         """Create this thread's new sockets in the host's namespace during the `with` block."""
-        with open("/proc/thread-self/ns/net") as before, open(f"/run/netns/{self._prefix}-{host}") as wanted:
+        with open("/proc/thread-self/ns/net") as before, open(self.get_path(host)) as wanted:
             assert _libc.setns(wanted.fileno(), _CLONE_NEWNET) == 0, os.strerror(ctypes.get_errno())
             try:
                 yield

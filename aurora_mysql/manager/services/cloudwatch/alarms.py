@@ -32,7 +32,7 @@ from aurora_mysql.manager.services.cloudwatch.evaluation import (
 )
 from aurora_mysql.manager.services.cloudwatch.parameters import check_choice, check_period, check_statistic
 from aurora_mysql.manager.services.cloudwatch.repository import is_measured
-from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS, is_permitted
+from aurora_mysql.manager.services.sns.records import PUBLISH, TOPICS
 
 SERVICE = Service("cloudwatch", tasks=[lambda manager: manager.get_component(AlarmEvaluator).keep_evaluating()])
 
@@ -108,7 +108,7 @@ def _authorize_actions(call: Call, document: Document, alarm: dict[str, Any]) ->
     actions = dict.fromkeys(action for key in ACTION_LISTS.values() for action in alarm[key])
     for topic in actions.keys() & document[TOPICS].keys():
         call.require(PUBLISH, topic)
-    return [arn for arn in actions if arn.startswith("arn:aws:sns:") and is_permitted(call, PUBLISH, arn)]
+    return [arn for arn in actions if arn.startswith("arn:aws:sns:") and call.is_allowed(PUBLISH, arn)]
 
 
 def _check_settings(alarm: dict[str, Any]) -> None:

@@ -29,7 +29,7 @@ def adopt_guards(document: Document, cluster: Record, guards: Guards) -> None:
             group_id = add_group(document, f"{name}-{number}", _DESCRIPTION, rules)
             attributes["VpcSecurityGroups"].append({"VpcSecurityGroupId": group_id, "Status": "active"})
     if guards.parameters:
-        hooks.GROUP_BUILDERS["cluster-pg"](document, name, _DESCRIPTION, guards.parameters)
+        hooks.GROUP_BUILDERS["cluster-pg"](document, name, _DESCRIPTION, guards.parameters | guards.formulas)
         attributes["DBClusterParameterGroup"] = name
     if guards.forwards_writes:
         attributes["LocalWriteForwardingStatus"] = "enabled"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from aurora_mysql.manager.core.context import Call
-from aurora_mysql.manager.core.errors import AccessDenied, ApiError
+from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
 
 Record = dict[str, Any]
@@ -36,11 +36,3 @@ def list_confirmed(document: Document, topic: str) -> list[str]:
 
 def find_topic_arn(call: Call) -> list[str]:
     return [call.params["TopicArn"]]
-
-
-def is_permitted(call: Call, action: str, topic: str) -> bool:
-    try:
-        call.require(action, topic)
-    except AccessDenied:
-        return False
-    return True

@@ -19,7 +19,6 @@ from aurora_mysql.manager.services.sns.records import (
     Record,
     find_topic_arn,
     get_topic,
-    is_permitted,
     list_subscriptions,
 )
 
@@ -194,7 +193,7 @@ async def get_subscription_attributes(call: Call) -> Params:
     if error := manager.get_component(Dispatcher).errors.get(arn):
         attributes["LastDeliveryError"] = error
     # Terraform replaces a subscription whose endpoint differs from its configuration.
-    if is_permitted(call, "sns:SetSubscriptionAttributes", record["topic"]):
+    if call.is_allowed("sns:SetSubscriptionAttributes", record["topic"]):
         attributes["Endpoint"] = record["endpoint"]
     return {"Attributes": attributes}
 

@@ -1,0 +1,59 @@
+"""Record an event when a cluster has had a problem for a while, such as a lost machine or a backup that is behind."""
+
+from __future__ import annotations
+
+import re
+import time
+
+from aurora_mysql.cluster.commands.health import assess_health
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
+from aurora_mysql.manager.core.context import Manager, Service
+from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.observer import Observer
+from aurora_mysql.manager.services.rds.records import list_instances
+
+SERVICE = Service("rds")
+
+#: A failover, a restart or a new copy takes less time than this.
+REPORT_AFTER_S = 60.0
+
+
+class HealthReporter:
+    """Reports each problem once. The cluster's record has the `problems` that were reported, for the next leader."""
+
+    def __init__(self, manager: Manager) -> None:
+        self._manager = manager
+        #: By resource id and problem, when it was first seen.
+        self._since_s: dict[str, dict[str, float]] = {}
+
+    async def report(self, cluster: ClusterRef, problems: list[str], now_s: float) -> None:
+        # Figures, such as a lag, change while the problem stays the same.
+        texts = {re.sub(r"(?<= )\d+ s\b.*", "", problem): problem for problem in problems}
+        earlier = self._since_s.pop(cluster.resource_id, {})
+        since_s = {key: earlier.get(key, now_s) for key in texts}
+        if since_s:
+            self._since_s[cluster.resource_id] = since_s
+        reported = self._manager.document[CLUSTERS][cluster.identifier].get("problems", [])
+        new = [key for key in texts if key not in reported and now_s - since_s[key] >= REPORT_AFTER_S]
+        if not new and (texts or not reported):
+            return
+        async with self._manager.store.change() as document:
+            document[CLUSTERS][cluster.identifier]["problems"] = [key for key in texts if key in (*reported, *new)]
+            if new:
+                category, message = "failure", f"The DB cluster needs attention: {'; '.join(problems)}"
+            else:
+                category, message = "availability", "The DB cluster is healthy again"
+            record_event(document, "db-cluster", cluster.identifier, [category], message)
+
+
+async def _report_health(manager: Manager, cluster: ClusterRef) -> None:
+    states = {
+        record["attributes"]["DBInstanceStatus"] for record in list_instances(manager.document, cluster.identifier)
+    }
+    status = manager.get_component(Observer).get_last(cluster.resource_id)
+    if status is not None and cluster.attributes["Status"] == "available" and "available" in states:
+        await manager.get_component(HealthReporter).report(cluster, assess_health(status)["problems"], time.monotonic())
+
+
+hooks.CLUSTER_STEPS.append(_report_health)
