@@ -1,4 +1,4 @@
-# Alert rules for Prometheus, over the metrics that every instance serves (docs/metrics.md).
+# Alert rules for Prometheus, over the metrics that every instance serves (docs/monitoring.md).
 # Clusters are identified by `[cluster] name` and scrape job, so give each cluster its own name or its own job.
 groups:
   - name: aurora-mysql

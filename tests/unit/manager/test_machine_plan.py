@@ -50,6 +50,12 @@ def test_a_new_leader_begins_again_only_before_the_cluster_has_spread():
     assert plan(instances, None, founder="b") == []
 
 
+def test_a_restored_cluster_stays_on_the_machine_that_restored_it():
+    restored = {"founder": "b", "is_spread": False, "is_restored": True, "token_until_s": 0}
+    assert plan([make_instance("one", None)], None, **restored) == [Step(Kind.PLACE_INSTANCE, "one")]
+    assert plan([make_instance("one", "b")], None, **restored) == [Step(Kind.INVITE)]
+
+
 def test_an_instance_moves_only_when_its_machine_has_left_the_home_cluster():
     instances = [make_instance("one", "a"), make_instance("two", "b")]
     assert plan(instances, make_status({**ALL, "b": "lost"})) == []

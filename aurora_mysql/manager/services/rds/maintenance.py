@@ -85,11 +85,11 @@ def list_due(document: Document, now_s: float) -> list[tuple[str, str]]:
 async def _apply_due_changes(manager: Manager) -> None:
     while True:
         revision = manager.store.revision
-        await asyncio.gather(*(_apply(manager, *due) for due in list_due(manager.document, time.time())))
+        await asyncio.gather(*(apply_pending(manager, *due) for due in list_due(manager.document, time.time())))
         await manager.store.wait_for_change(revision, _INTERVAL_S)
 
 
-async def _apply(manager: Manager, table: str, name: str) -> None:
+async def apply_pending(manager: Manager, table: str, name: str) -> None:
     kind = "Cluster" if table == CLUSTERS else "Instance"
     try:
         await manager.invoke(None, "rds", f"ModifyDB{kind}", {f"DB{kind}Identifier": name, "ApplyImmediately": True})
