@@ -24,7 +24,8 @@ from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.schema_draft import drop_drafts
 from aurora_mysql.errors import MySQLError, QuorumLostError
 from aurora_mysql.redo.stream import RedoStreamServer
-from aurora_mysql.sql.access.privileges import BUILT_IN_ROLES, INTERNAL_USER
+from aurora_mysql.sql.access.built_in_roles import build_missing_roles
+from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.rows.hidden_table import drop_hidden_tables
@@ -179,10 +180,10 @@ class WriterTerm:
     async def _create_built_in_roles(self) -> None:
         """Create the roles that a new cluster, or one from an earlier release, lacks."""
         engine = self._instance.engine
-        missing = [name for name in BUILT_IN_ROLES if (name, "%") not in engine.catalog.users]
+        delta = build_missing_roles(engine.catalog)
+        missing = [name for name, _ in delta.users]
         if not missing:
             return
-        delta = CatalogDelta(users={(name, "%"): User(name, locked=True, password_expired=True) for name in missing})
         try:
             await engine.commit_schema(SessionContext(0, INTERNAL_USER), delta, ())
         except MySQLError as error:  # a full disk must not keep the writer from serving

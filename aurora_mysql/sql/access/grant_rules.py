@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Catalog, Grant, parse_routine_level
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.privileges import (
     ALL,
     DYNAMIC_PRIVILEGES,
@@ -106,9 +107,11 @@ def _has_no_grantor(catalog: Catalog, dynamic: frozenset[str]) -> bool:
     """Return True if no account can grant any of these dynamic privileges.
 
     This happens if the administrator's privileges were granted individually before dynamic ones existed. In MySQL, a
-    user who may update the grant tables can restore them, so such a user may grant them here.
+    user who may update the grant tables can restore them, so such a user may grant them here. The built-in role doesn't
+    count, because every cluster has it.
     """
-    return all(dynamic.isdisjoint(grantable_privileges(grant)) for grant in catalog.grants.values())
+    grants = (grant for grant in catalog.grants.values() if (grant.user, grant.host) != SUPERUSER_ROLE)
+    return all(dynamic.isdisjoint(grantable_privileges(grant)) for grant in grants)
 
 
 def check_grant_option(

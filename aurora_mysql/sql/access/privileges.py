@@ -57,7 +57,7 @@ GLOBAL_PRIVILEGES = (
 
 #: Aurora's roles for S3. A statement requires one of these names like a privilege, which the active role provides.
 LOAD_S3_ROLE, SELECT_S3_ROLE = "AWS_LOAD_S3_ACCESS", "AWS_SELECT_S3_ACCESS"
-BUILT_IN_ROLES = (LOAD_S3_ROLE, SELECT_S3_ROLE)
+S3_ROLES = (LOAD_S3_ROLE, SELECT_S3_ROLE)
 
 #: Maps a privilege to the global privileges that imply it.
 IMPLIED_BY: Mapping[str, frozenset[str]] = {
@@ -65,7 +65,7 @@ IMPLIED_BY: Mapping[str, frozenset[str]] = {
     "SHOW_ROUTINE": frozenset(("SELECT",)),
     **dict.fromkeys(
         ("BINLOG_ADMIN", "CONNECTION_ADMIN", "REPLICATION CLIENT", "REPLICATION_SLAVE_ADMIN", "ROLE_ADMIN",
-         "SET_USER_ID", "SYSTEM_VARIABLES_ADMIN", *BUILT_IN_ROLES),
+         "SET_USER_ID", "SYSTEM_VARIABLES_ADMIN", *S3_ROLES),
         frozenset(("SUPER",)),
     ),
     **dict.fromkeys(
@@ -193,7 +193,7 @@ def has_privilege(catalog: Catalog, accounts: frozenset[Account], privilege: str
         )
     if privilege == "SELECT" and _is_public(database, table):
         return True
-    if privilege in BUILT_IN_ROLES and (privilege, "%") in accounts:
+    if privilege in S3_ROLES and (privilege, "%") in accounts:
         return True
     implying = IMPLIED_BY.get(privilege, _NONE)
     for grant in grants_of(catalog, accounts):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, User
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.grant_rules import (
     SYSTEM_USER,
     check_definers,
@@ -76,7 +77,8 @@ def plan_create_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [name for name in names if name in catalog.users]
-        if existing and not lenient:
+        # Scripts for the releases that lacked the built-in role create it themselves.
+        if set(existing) - {SUPERUSER_ROLE} and not lenient:
             raise mysql_error(1396, "CREATE ROLE", accounts_text(existing))
         for user, host in existing:
             ctx.warn("Note", 3163, f"Authorization ID '{user}'@'{host}' already exists.")

@@ -24,7 +24,8 @@ _SETUP = (
     "CREATE USER ann, bob",
     "CREATE ROLE r, s",
 )
-_ACCOUNTS = "SELECT user, host FROM mysql.user WHERE user NOT RLIKE '^(admin|root|mysql[.].*|AWS_.*)$' ORDER BY 1, 2"
+_BUILT_IN = "^(admin|root|mysql[.].*|AWS_.*|rds_superuser_role)$"
+_ACCOUNTS = f"SELECT user, host FROM mysql.user WHERE user NOT RLIKE '{_BUILT_IN}' ORDER BY 1, 2"
 
 
 @dataclass
