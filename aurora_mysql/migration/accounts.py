@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 
 from pymysql.constants import ER
 
+from aurora_mysql.migration import rds
+from aurora_mysql.migration.checks import list_global_privileges
 from aurora_mysql.migration.client import Client, StatementError, quote_name
 from aurora_mysql.migration.inventory import compute_digest
 from aurora_mysql.migration.output import Finding
@@ -27,6 +30,11 @@ _POLICIES = re.compile(
     re.S,
 )
 _PRIVILEGE_LIST = re.compile(r"GRANT ([\w ,]+?)( ON [*`].*)", re.S)
+_ACCOUNT = rf"{_NAME}@{_NAME}"
+_ROLE_LIST = re.compile(rf"(GRANT|SET DEFAULT ROLE) ((?:{_ACCOUNT},?)+)( TO .*)", re.S)
+_DATABASE_GRANT = re.compile(rf"(GRANT [\w ,]+ ON )({_NAME})(\.\* TO .*)", re.S)
+_GRANT_TABLE_REVOKE = re.compile(r"REVOKE ((INSERT|UPDATE|DELETE|CREATE|DROP|INDEX|ALTER),? )+ON `mysql`\.\* FROM ")
+_SERVICE_ROLE = re.compile(r"rds_superuser_role|AWS_\w+_ACCESS")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,17 +61,45 @@ def _quote_account(user: str, host: str) -> str:
 
 
 def _read_accounts(source: Client) -> list[Account]:
-    if source.fetch_variables().get("print_identified_with_as_hex") == "ON":
+    variables = source.fetch_variables()
+    if variables.get("print_identified_with_as_hex") == "ON":
         source.run("SET print_identified_with_as_hex = OFF")
     second = "NULL" if source.is_mariadb else "JSON_EXTRACT(user_attributes, '$.additional_password')"
     rows = source.run(
         f"SELECT user, host, authentication_string <> '', {second} IS NOT NULL FROM mysql.user ORDER BY 1, 2"
     )
-    return [
+    is_rds = rds.is_rds(source)
+    accounts = [
         _read_account(source, user, host, has_first == "1", has_second == "1")
         for user, host, has_first, has_second in rows
-        if user not in _INTERNAL_USERS
+        if user not in _INTERNAL_USERS and not (is_rds and _belongs_to_service(user))
     ]
+    return [replace(item, statements=adapt_statements(item, variables)) for item in accounts]
+
+
+def _belongs_to_service(user: str) -> bool:
+    """Return True for the accounts and roles of Aurora and RDS. The cluster has those of the roles that it supports."""
+    return user in rds.SERVICE_USERS or bool(_SERVICE_ROLE.fullmatch(user))
+
+
+def adapt_statements(account: Account, variables: Mapping[str, str]) -> list[str]:
+    """Return the statements that give an account in the cluster the access that it has with the source's variables."""
+    statements = account.statements
+    if variables.get("partial_revokes") == "ON":
+        statements = [_escape_wildcards(text) for text in statements]
+        # In the cluster, writing to the database mysql allows no more than CREATE USER does.
+        if "CREATE USER" in list_global_privileges(statements):
+            statements = [text for text in statements if not _GRANT_TABLE_REVOKE.match(text)]
+    if variables.get("activate_all_roles_on_login") == "ON" and any(map(_ROLE_LIST.fullmatch, statements)):
+        statements = [*statements, f"SET DEFAULT ROLE ALL TO {account.sql_name}"]
+    return statements
+
+
+def _escape_wildcards(grant: str) -> str:
+    """Escape _ and % in a database's name. With partial_revokes, the source doesn't treat them as wildcards."""
+    if not (match := _DATABASE_GRANT.fullmatch(grant)):
+        return grant
+    return match[1] + re.sub(r"\\?([_%])", r"\\\1", match[2]) + match[3]
 
 
 def _read_account(source: Client, user: str, host: str, has_password: bool, has_second_password: bool) -> Account:
@@ -101,6 +137,8 @@ def copy_accounts(source: Client, cluster: Client, state: State) -> list[Finding
     digest = compute_digest(repr(accounts))
     if digest == state.accounts_digest:
         return [Finding(text, advice, is_problem=False) for text, advice in state.account_warnings]
+    if rds.is_rds(source):  # an earlier release has copied the service's roles, and they would not be copied again
+        state.accounts = [name for name in state.accounts if not _SERVICE_ROLE.fullmatch(name.split("`")[1])]
     drop_accounts(cluster, state)
     accounts, findings = _select_accounts(cluster, accounts)
     state.accounts, state.accounts_digest = [account.sql_name for account in accounts], ""
@@ -110,6 +148,11 @@ def copy_accounts(source: Client, cluster: Client, state: State) -> list[Finding
         if account.has_second_password:
             advice = "Give the applications the newer one, and run ALTER USER ... DISCARD OLD PASSWORD on the source."
             findings.append(account.warn("has two passwords, and only the newer one works in the cluster", advice))
+        if "AWSAuthenticationPlugin" in account.definition:
+            advice = (
+                "Turn on IAM authentication in the cluster, and sign its tokens with the cluster's IAM (docs/iam.md)."
+            )
+            findings.append(account.warn("logs in with IAM tokens, and those of AWS don't work here", advice))
     for account in accounts:
         findings += _grant_privileges(cluster, account)
     state.accounts_digest, state.account_warnings = digest, [[item.text, item.advice] for item in findings]
@@ -121,8 +164,14 @@ def _select_accounts(cluster: Client, accounts: list[Account]) -> tuple[list[Acc
     existing = cluster.run("SELECT user, host FROM mysql.user")
     selected, findings = [], []
     for account in accounts:
-        # With a more specific host, these would take the administrator's place at a login.
-        if account.user in (cluster.server.user, ""):
+        if (account.user, account.host) == (cluster.server.user, "%"):
+            advice = (
+                "If applications use it, migrate as that account and cut over with --adopt-admin-password, "
+                "or run `aurora-mysql password reset` with its password afterwards."
+            )
+            findings.append(account.warn("is not copied, because it is the cluster's administrator", advice))
+        elif account.user in (cluster.server.user, ""):
+            # With a more specific host, these would take the administrator's place at a login.
             advice = "Give the applications that use it an account with another name."
             findings.append(account.warn("is not copied, because it could lock out the administrator", advice))
         elif [account.user, account.host] in existing:
@@ -172,6 +221,15 @@ def _try_run(cluster: Client, sql: str) -> bool:
     return True
 
 
+def _apply_roles(cluster: Client, verb: str, role_list: str, target: str) -> list[str]:
+    """Run GRANT or SET DEFAULT ROLE with those of the roles that the cluster accepts, and return the others."""
+    roles = re.findall(_ACCOUNT, role_list)
+    accepted = [role for role in roles if _try_run(cluster, f"{verb} {role}{target}")]
+    if accepted:
+        cluster.run(f"{verb} {', '.join(accepted)}{target}")
+    return [role for role in roles if role not in accepted]
+
+
 def _grant_privileges(cluster: Client, account: Account) -> list[Finding]:
     findings, refused = [], []
     for statement in account.statements:
@@ -180,7 +238,9 @@ def _grant_privileges(cluster: Client, account: Account) -> list[Finding]:
         if statement.startswith("REVOKE"):
             cluster.run(f"REVOKE ALL PRIVILEGES, GRANT OPTION FROM {account.sql_name}")
             return [account.warn("gets no privileges, because it has a partial revoke", "Grant them by database.")]
-        if match := _PRIVILEGE_LIST.fullmatch(statement):
+        if match := _ROLE_LIST.fullmatch(statement):
+            refused += [role for role in _apply_roles(cluster, *match.groups()) if role not in refused]
+        elif match := _PRIVILEGE_LIST.fullmatch(statement):
             names = [name for name in re.split(", ?", match[1]) if not _try_run(cluster, f"GRANT {name}{match[2]}")]
             level = match[2].rpartition(" TO ")[0].removesuffix(" ON *.*")
             refused += [name + level for name in names]

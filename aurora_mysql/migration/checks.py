@@ -26,17 +26,27 @@ _PRIMARY_KEY_PREFIX = re.compile(r"^  (PRIMARY KEY \(.*`\(\d+\)(?: DESC)?(?:,`.*
 _FORWARDING_ENGINES = ("FEDERATED", "MRG_MYISAM", "BLACKHOLE", "SPIDER", "CONNECT")
 
 
-def check_privileges(grants: Iterable[str], account: str, is_mariadb: bool) -> Iterator[Finding]:
+def list_global_privileges(grants: Iterable[str]) -> set[str]:
     lists = (re.match(r"GRANT ([\w ,]+) ON \*\.\* ", grant) for grant in grants)
-    held = {name.strip() for match in lists if match for name in match[1].split(",")}
+    return {name.strip() for match in lists if match for name in match[1].split(",")}
+
+
+def check_privileges(grants: Iterable[str], account: str, is_mariadb: bool) -> Iterator[Finding]:
+    held = list_global_privileges(grants)
     needed = (*_PRIVILEGES, ("SLAVE MONITOR", "SUPER")) if is_mariadb else _PRIVILEGES
     missing = ", ".join(group[0] for group in needed if held.isdisjoint((*group, "ALL PRIVILEGES")))
     if missing:
         yield Finding(f"the source's account {account} lacks privileges", f"Grant it {missing} ON *.*.")
 
 
-def check_binary_log(source: Mapping[str, str], *, is_replica: bool) -> Iterator[Finding]:
-    if source["log_bin"] != "ON":
+def check_binary_log(source: Mapping[str, str], *, is_replica: bool, is_rds: bool) -> Iterator[Finding]:
+    if is_rds and (source["log_bin"], source["binlog_format"]) != ("ON", "ROW"):
+        advice = (
+            "Connect to the writer. Set binlog_format to ROW in its parameter group (Aurora: the cluster's), "
+            "and reboot it. RDS also needs automated backups."
+        )
+        yield Finding("the source has no binary log in row format", advice)
+    elif source["log_bin"] != "ON":
         yield Finding("the source's binary log is off", "Restart the source with log_bin and binlog_format = ROW.")
     elif source["binlog_format"] != "ROW":
         advice = "Run SET GLOBAL binlog_format = ROW, add it to the option file, and reconnect the applications."
@@ -44,12 +54,18 @@ def check_binary_log(source: Mapping[str, str], *, is_replica: bool) -> Iterator
     if is_replica and source.get("log_replica_updates", source.get("log_slave_updates")) != "ON":
         yield Finding("the source is a replica that doesn't log what it applies", "Turn on log_slave_updates.")
     retention_s = int(source.get("binlog_expire_logs_seconds", 0))
-    if 0 < retention_s < _MIN_RETENTION_S:
+    if 0 < retention_s < _MIN_RETENTION_S and not is_rds:
         advice = "Raise binlog_expire_logs_seconds, so that the log outlasts the copy and any outage."
         yield Finding(f"the source keeps its binary log for only {retention_s} s", advice, is_problem=False)
-    if source["basedir"].startswith("/rdsdbbin"):
+
+
+def check_rds(retention_hours: int) -> Iterator[Finding]:
+    if retention_hours * 3600 < _MIN_RETENTION_S:
         advice = "Run CALL mysql.rds_set_configuration('binlog retention hours', 72) on the source."
-        yield Finding("RDS deletes binary logs at once by default", advice, is_problem=False)
+        yield Finding("the source may delete its binary log before the cluster has read it", advice, is_problem=False)
+    advice = "You will have to set read_only in the source's parameter group, and stop its applications."
+    text = "the source is Aurora or RDS, so the cutover can't stop its writes, and there is no way back"
+    yield Finding(text, advice, is_problem=False)
 
 
 def check_log_filters(log_status: Mapping[str, str], databases: Iterable[str]) -> Iterator[Finding]:

@@ -6,6 +6,7 @@ import argparse
 import getpass
 import os
 import sys
+from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import SplitResult, unquote, urlsplit
 
@@ -21,12 +22,20 @@ PASSWORD_VARIABLE = "AURORA_MYSQL_SOURCE_PASSWORD"
 _DEFAULT_PORT = 3306
 
 
-def run_action(options: argparse.Namespace, host: str, port: int, user: str, password: str, has_tls: bool) -> int:
+def run_action(
+    options: argparse.Namespace,
+    host: str,
+    port: int,
+    user: str,
+    password: str,
+    has_tls: bool,
+    set_password: Callable[[str], None],
+) -> int:
     """Run `options.action` on the cluster with this address and login, and return the exit code."""
     server = Server("the cluster", host, port, user, password, "required" if has_tls else "disabled")
     with Client(server) as cluster:
         if options.action not in ("check", "start"):
-            return _continue_migration(options, cluster)
+            return _continue_migration(options, cluster, set_password)
     source, selection = _parse_source(options)
     if options.action == "check":
         initial_copy.check_source(source, server, selection)
@@ -79,7 +88,7 @@ def _connect_source(options: argparse.Namespace, state: State) -> Client:
     return Client(replace(state.source, password=_read_password(options, state.source)))
 
 
-def _continue_migration(options: argparse.Namespace, cluster: Client) -> int:
+def _continue_migration(options: argparse.Namespace, cluster: Client, set_password: Callable[[str], None]) -> int:
     if options.action != "status":
         lock_state(cluster)
     state = load_state(cluster)
@@ -96,16 +105,19 @@ def _continue_migration(options: argparse.Namespace, cluster: Client) -> int:
         if options.action == "revert":
             cutover.revert(source, cluster, state, is_forced=options.force)
         else:
-            cutover.cut_over(source, cluster, state, _parse_cutover_options(options, cluster.server))
+            cutover.cut_over(source, cluster, state, _parse_cutover_options(options, cluster.server, set_password))
     return 0
 
 
-def _parse_cutover_options(options: argparse.Namespace, cluster: Server) -> cutover.CutoverOptions:
+def _parse_cutover_options(
+    options: argparse.Namespace, cluster: Server, set_password: Callable[[str], None]
+) -> cutover.CutoverOptions:
     address = None
     if options.way_back is not None:
         url = _split_url(f"mysql://{options.way_back}", "--way-back takes HOST or HOST:PORT")
         address = (str(url.hostname), url.port or cluster.port)
-    return cutover.CutoverOptions(options.timeout_s, address, options.keep_writable, options.force)
+    setter = set_password if options.adopt_admin_password else None
+    return cutover.CutoverOptions(options.timeout_s, address, options.keep_writable, options.force, setter)
 
 
 def _print_status(options: argparse.Namespace, cluster: Client, state: State) -> int:

@@ -9,9 +9,10 @@ from __future__ import annotations
 import math
 import secrets
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from aurora_mysql.migration import following
+from aurora_mysql.migration import administrator, following, rds
 from aurora_mysql.migration.accounts import WAY_BACK_USER, copy_accounts, list_accounts
 from aurora_mysql.migration.checks import check_definers
 from aurora_mysql.migration.client import (
@@ -61,21 +62,34 @@ class CutoverOptions:
     way_back: tuple[str, int] | None
     keeps_writable: bool
     is_forced: bool
+    #: Changes the administrator's password. It is None if the administrator keeps its own.
+    set_password: Callable[[str], None] | None
 
 
 def cut_over(source: Client, cluster: Client, state: State, options: CutoverOptions) -> None:
     if state.phase == Phase.CUTTING_OVER:
         _undo_cutover(source.server, cluster.server, state)
+    is_rds = rds.is_rds(source)
+    if is_rds and options.way_back:
+        raise MigrationError("there is no way back to Aurora or RDS: run the command without --way-back")
+    if options.set_password:
+        administrator.require_known_password(source, cluster)
     began_s = time.monotonic()
     if state.phase != Phase.CUT_OVER:
         _check_readiness(source, state, options)
         _check_comparison(cluster, state, options)
+        check = rds.WriteCheck(source, state.selection, keeps_writable=options.keeps_writable) if is_rds else None
+        if check:
+            check.require_no_writers(source)
+            rds.require_event_privileges(source, len(_list_running_events(source, state.selection)))
         following.catch_up(source, cluster, _CATCH_UP_S)
-        print_findings(copy_accounts(source, cluster, state))
+        findings = copy_accounts(source, cluster, state)
+        adopted = f"account {cluster.server.user}@% "
+        print_findings(item for item in findings if not (options.set_password and item.text.startswith(adopted)))
         login = _prepare_way_back(source, cluster, options.way_back) if options.way_back else None
         following.catch_up(source, cluster, _CATCH_UP_S)
         began_s = time.monotonic()
-        _switch_or_undo(source.server, cluster.server, state, options, login)
+        _switch_or_undo(source.server, cluster.server, state, options, login, check)
         state.phase, state.has_way_back = Phase.CUT_OVER, login is not None
     try:
         state.save(cluster)
@@ -85,6 +99,10 @@ def cut_over(source: Client, cluster: Client, state: State, options: CutoverOpti
             f"{error}. The source is read-only: run the command again to complete the cutover"
         ) from error
     print_line(f"cut over in {time.monotonic() - began_s:.1f} s")
+    if options.set_password:  # not earlier, because the administrator can write in spite of read_only
+        administrator.adopt_login(source, cluster, options.set_password)
+    if is_rds:
+        print_line("accounts with rds_superuser_role can still write to the source: keep applications away from it")
     if state.has_way_back:
         print_line("the source now follows the cluster; `aurora-mysql migrate revert` goes back to it")
     print_line(f"point your applications at the cluster endpoint, {cluster.server.address}")
@@ -140,16 +158,23 @@ def _prepare_way_back(source: Client, cluster: Client, address: tuple[str, int])
 
 
 def _switch_or_undo(
-    source: Server, cluster: Server, state: State, options: CutoverOptions, login: Server | None
+    source: Server,
+    cluster: Server,
+    state: State,
+    options: CutoverOptions,
+    login: Server | None,
+    check: rds.WriteCheck | None,
 ) -> None:
     timeout_s = options.timeout_s + _ANSWER_GRACE_S
     try:
         with Client(source, timeout_s=timeout_s) as old, Client(cluster, timeout_s=timeout_s) as new:
-            _switch(old, new, state, options, login)
+            _switch(old, new, state, options, login, check)
     except (MigrationError, KeyboardInterrupt) as error:
         reason = str(error) or "interrupted"
         if isinstance(error, StatementError) and error.errno in ACCESS_DENIED:
             reason += ". Give the source's account the cutover's privileges from docs/migrating.md"
+        if check and not options.keeps_writable:
+            reason += ". To write to the source meanwhile, turn read_only off in its parameter group"
         try:
             _undo_cutover(source, cluster, state)
         except MigrationError as failure:
@@ -158,13 +183,20 @@ def _switch_or_undo(
         raise MigrationError(f"the cutover was undone, and the source is still in use: {reason}") from error
 
 
-def _switch(source: Client, cluster: Client, state: State, options: CutoverOptions, login: Server | None) -> None:
+def _switch(
+    source: Client,
+    cluster: Client,
+    state: State,
+    options: CutoverOptions,
+    login: Server | None,
+    check: rds.WriteCheck | None,
+) -> None:
     deadline_s = time.monotonic() + options.timeout_s
     for client in (source, cluster):
         client.run(f"SET lock_wait_timeout = {math.ceil(options.timeout_s)}")
     state.phase, state.undo_statements = Phase.CUTTING_OVER, []
     events = _list_running_events(source, state.selection)
-    _stop_writes(source, cluster, state, events, options)
+    _stop_writes(source, cluster, state, events, keeps_writable=options.keeps_writable or check is not None)
     position = following.read_position(source)
     following.wait_for_position(cluster, position, deadline_s - time.monotonic())
     cluster.run("STOP REPLICA")
@@ -182,8 +214,11 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
         following.change_source(source, login, replace(following.read_position(cluster), gtids=None))
         source.run("START REPLICA")
         following.wait_until_connected(source, deadline_s - time.monotonic())
+    if check:
+        check.require_no_writes(source, position)
+        deadline_s += rds.QUIET_S if options.keeps_writable else 0
     # With a choice of databases, a writable source may be serving the others.
-    if not (options.keeps_writable and state.selection.databases) and following.read_position(source) != position:
+    elif not (options.keeps_writable and state.selection.databases) and following.read_position(source) != position:
         raise MigrationError("the source is still being written")
     if time.monotonic() > deadline_s:
         raise MigrationError(f"it took longer than {options.timeout_s:g} s: raise --timeout")
@@ -191,10 +226,10 @@ def _switch(source: Client, cluster: Client, state: State, options: CutoverOptio
     state.final_statements += [f"{event} ENABLE" for event in events]
 
 
-def _stop_writes(source: Client, cluster: Client, state: State, events: list[str], options: CutoverOptions) -> None:
+def _stop_writes(source: Client, cluster: Client, state: State, events: list[str], *, keeps_writable: bool) -> None:
     """Disable the source's events and make it read-only, after storing how to undo that."""
     names = ["read_only"] if source.is_mariadb else ["read_only", "super_read_only"]
-    names = [name for name in names if not options.keeps_writable and source.fetch_value(f"SELECT @@{name}") == "0"]
+    names = [name for name in names if not keeps_writable and source.fetch_value(f"SELECT @@{name}") == "0"]
     state.undo_statements = [f"SET GLOBAL {name} = OFF" for name in names] + [f"{event} ENABLE" for event in events]
     state.save(cluster)
     # The cluster's copies of the events stay disabled when it replicates these statements.

@@ -7,7 +7,7 @@ from collections import Counter
 from contextlib import ExitStack
 from dataclasses import replace
 
-from aurora_mysql.migration import checks, following, schema
+from aurora_mysql.migration import checks, following, rds, schema
 from aurora_mysql.migration.accounts import copy_accounts, drop_accounts, list_accounts
 from aurora_mysql.migration.client import Client, MigrationError, Server, TransientError, quote_name
 from aurora_mysql.migration.definitions import record_copied_definitions
@@ -152,10 +152,11 @@ def _prepare_cluster(source: Client, cluster: Client, state: State) -> Inventory
 
 
 def _check_source(source: Client, cluster: Client, inventory: Inventory) -> list[Finding]:
-    variables = source.fetch_variables()
+    variables, is_rds = source.fetch_variables(), rds.is_rds(source)
     advice = "The cluster has no loadable functions. Replace its uses."
     return [
-        *checks.check_binary_log(variables, is_replica=bool(following.read_replica_status(source))),
+        *checks.check_binary_log(variables, is_replica=bool(following.read_replica_status(source)), is_rds=is_rds),
+        *(checks.check_rds(rds.read_retention_hours(source)) if is_rds else ()),
         *checks.check_log_filters(following.read_log_status(source), inventory.databases),
         *checks.check_settings(variables, cluster.fetch_variables(), source.system_zone),
         *checks.check_tables(inventory),

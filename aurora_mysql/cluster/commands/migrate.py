@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import asyncio
 import importlib
 import signal
 from collections.abc import Callable
@@ -11,6 +12,7 @@ from pathlib import Path
 from setproctitle import setproctitle
 
 from aurora_mysql.cluster.commands.subcommands import add_action, parse_duration
+from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig, connect_address
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -27,6 +29,7 @@ _ACTIONS = {
 }
 _SSL_MODES = ("disabled", "preferred", "required", "verify-ca", "verify-identity")
 _MAX_JOBS = 16
+_SUPERVISOR_TIMEOUT_S = 120
 
 
 class MigrateCommands:
@@ -68,10 +71,27 @@ class MigrateCommands:
         # Loaded by name because it imports PyMySQL, which would slow down every other command.
         commands = importlib.import_module("aurora_mysql.migration.commands")
         host = connect_address(config.host)
+        user = config.admin_user
+
+        def set_password(new_password: str) -> None:
+            asyncio.run(_set_password(directory, user, new_password))
+
         try:
-            return int(commands.run_action(options, host, state.port, config.admin_user, password, config.tls))
+            return int(commands.run_action(options, host, state.port, user, password, config.tls, set_password))
         except KeyboardInterrupt:
             raise AuroraError("interrupted: run the same command again to continue") from None
+
+
+async def _set_password(directory: DataDir, user: str, password: str) -> None:
+    """Have the supervisor change the account, and the stored password on every machine."""
+    supervisor = directory.find_process("supervisor")
+    if supervisor is None:
+        raise ControlError(f"no supervisor is running on {directory.root}")
+    client = await ControlClient.connect(supervisor["control_port"], directory.token())
+    try:
+        await client.call("set_password", timeout_s=_SUPERVISOR_TIMEOUT_S, user=user, password=password)
+    finally:
+        client.close()
 
 
 def _add_source_options(parser: argparse.ArgumentParser) -> None:
@@ -93,6 +113,8 @@ def _add_cutover_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--timeout", dest="timeout_s", type=parse_duration, default="5s", metavar="TIME", help=text)
     text = "don't make the source read-only, because you have stopped its writes yourself"
     parser.add_argument("--keep-writable", action="store_true", help=text)
+    text = "give the cluster's administrator the password of the source's account with the same name"
+    parser.add_argument("--adopt-admin-password", action="store_true", help=text)
     text = "proceed without a successful comparison, or although other databases become read-only"
     parser.add_argument("--force", action="store_true", help=text)
 
