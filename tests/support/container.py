@@ -35,6 +35,7 @@ class Container:
     def boot(self) -> None:
         """Boot and wait for the services. Skip the test if containers cannot run."""
         command = ["systemd-nspawn", "--boot", self._network, "--register=no", "--keep-unit", "--link-journal=no"]
+        command.append("--capability=CAP_NET_ADMIN")  # nspawn adds it only for a namespace that it has created
         command += [f"--directory={self.root}", "--hostname=localhost", "--console=passive"]
         command += [f"--bind-ro={outside}:{inside}" for inside, outside in self._mounts.items()]
         command.append(f"--bind={self._writable}")
