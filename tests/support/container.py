@@ -62,9 +62,9 @@ class Container:
 
     def cut_power(self) -> None:
         """Kill every process at once."""
-        os.kill(int(self._init()), signal.SIGKILL)
-        assert self._process is not None
-        self._process.wait(60)
+        if self._process is not None and (pid := self._init()):
+            os.kill(int(pid), signal.SIGKILL)
+            self._process.wait(60)
 
     def run(self, commands: str) -> subprocess.CompletedProcess[str]:
         """Run `commands` as root in a shell that stops at the first failure."""

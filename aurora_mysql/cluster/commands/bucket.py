@@ -22,7 +22,7 @@ from aurora_mysql.cluster.state.config_checks import check_backup_bucket
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import write_guards
 from aurora_mysql.cluster.state.recovery_file import RecoveredState, RecoveryFile, RecoveryUploader
-from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
+from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG, format_settings
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir
 from aurora_mysql.encryption.keyring import unlock
 from aurora_mysql.encryption.root_key import RootKey
@@ -134,8 +134,10 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
         recovered = RecoveredState(recovered.guards.drop_all(), password=recovered.password)
     directory = DataDir(target)
     write_guards(directory, key.root, recovered.guards)
-    if recovered.toml:
-        write_durably(target / RESTORED_CONFIG, recovered.toml.encode(), mode=0o600)
+    # Without its other settings, the cluster still needs its name, which `start` compares with the configuration's.
+    toml = recovered.toml or format_settings({"said": ["name"], "name": file.name})
+    if recovered.toml or file.name != ClusterConfig().name:
+        write_durably(target / RESTORED_CONFIG, toml.encode(), mode=0o600)
     finish_restored_dir(directory, created.cluster_id, file.name, recovered.password, key)
     omitted = list(recovered.guards.omitted)
     if recovered.manager is not None:  # its key is sealed with the new cluster's, so cluster.json comes first

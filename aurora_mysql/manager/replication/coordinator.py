@@ -162,6 +162,11 @@ class Coordinator:
         async def ask(machine: str) -> list[Any]:
             try:
                 return [await self._ask_machine(machine, operation, arguments)]
+            except ApiError as error:
+                if error.code != "InvalidAction":
+                    raise
+                log.debug("the manager of %s runs an earlier release, which lacks %s", machine, operation)
+                return []
             except OSError as error:
                 log.warning("the manager of %s did not answer %s: %r", machine, operation, error)
                 return []

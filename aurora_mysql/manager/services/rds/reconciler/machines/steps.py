@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass
 
 from aurora_mysql.cluster.fleet.join import bootstrap_first_node
+from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import InvalidParameter
@@ -110,6 +111,8 @@ class MachineStepRunner(StepRunner):
         if self._record["final_snapshot"] and any(part["is_running"] for part in parts):
             return  # a writer on another machine may still commit
         await self._prepare_deletion()
+        if any(reads(self.manager.document, cluster.identifier) for reads in hooks.VOLUME_READERS):
+            raise ControlError("a snapshot still needs the cluster's data, which the leading manager's machine lacks")
         async with agent.lock(cluster.resource_id):
             await agent.discard(cluster.directory)
             async with self.manager.store.change() as document:
