@@ -29,6 +29,8 @@ from tests.support.seaweedfs import WEED, run_seaweedfs
 pytestmark = [pytest.mark.cluster, pytest.mark.skipif(WEED is None, reason="not installed: seaweedfs")]
 
 CONFIG = """
+[cluster]
+name = "shop"
 [volume]
 checkpoint_interval_s = 3.0
 segment_bytes = 1048576
@@ -155,6 +157,12 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
             connect(bind_address="127.0.0.2", connect_timeout=5, read_timeout=5)
     finally:
         run_alone(tmp_path / "late", "stop")
+
+    bare = run_alone(tmp_path, *restore, "--to=now", "--source-key", f"local:{key}", "--no-guards", "bare/data")
+    assert bare.returncode == 0, bare.stderr
+    start = run_alone(tmp_path / "bare", "start", "--detach", "--port=0", "--reader-port=0", "--readers=0")
+    run_alone(tmp_path / "bare", "stop")
+    assert start.returncode == 0, start.stderr
 
     before = run_alone(tmp_path, *restore, f"--to={time.time() - 3600}", "--source-key", f"local:{key}", "before")
     assert "before the earliest time" in before.stderr
