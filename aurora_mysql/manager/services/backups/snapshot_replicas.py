@@ -164,10 +164,10 @@ async def _answer_read(manager: Manager, arguments: list[Any]) -> bytes:
             raise OSError(f"{name} is not part of the snapshot")
         with path.open("rb") as file:
             file.seek(offset)
-            return file.read(_PART_BYTES)
+            return bytes(file.read(_PART_BYTES))
 
     try:
-        return bytes(await asyncio.to_thread(read_part))
+        return await asyncio.to_thread(read_part)
     except OSError as error:
         raise ApiError("ServiceUnavailable", str(error), status=503) from None
 
