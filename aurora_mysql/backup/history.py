@@ -174,7 +174,7 @@ def _find_earliest_archived(store: CheckpointStore, checkpoints: Sequence[Checkp
     if first is not None and first.first_lsn == 1:
         return first.time_us, 0
     if not checkpoints:
-        raise StorageError("there is no checkpoint, and the start of the log has been removed")
+        raise StorageError("there is no checkpoint, and the start of the log has been removed; restore a snapshot")
     oldest = min(checkpoints, key=lambda checkpoint: checkpoint.lsn)
     return oldest.time_us, oldest.lsn
 

@@ -40,6 +40,7 @@ from aurora_mysql.cluster.router.registry import fetch_router_status
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import find_data_dir, load_config
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.manager_dir import find_managed_config
 from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
@@ -169,12 +170,13 @@ def _add_creation_options(parser: argparse.ArgumentParser) -> None:
 
 
 def _find_config(options: argparse.Namespace) -> Path | None:
-    """Return the named configuration file, or the one that a restore left in the data directory, or the default."""
+    """Return the named configuration file, or the data directory's own, or the default."""
     if options.config is not None:
         return Path(options.config)
     default = _DEFAULT_CONFIG if path_checks.is_file(_DEFAULT_CONFIG) else None
-    restored: Path = (options.data_dir or find_data_dir(default)).expanduser() / RESTORED_CONFIG
-    return restored if os.access(restored, os.R_OK) else default
+    root: Path = (options.data_dir or find_data_dir(default)).expanduser()
+    own = find_managed_config(root) or root / RESTORED_CONFIG
+    return own if os.access(own, os.R_OK) else default
 
 
 def _print_warning(message: str) -> None:

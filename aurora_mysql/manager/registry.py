@@ -20,6 +20,7 @@ _MODULES = (
     "rds.event_subscriptions",
     "rds.replication_events",
     "rds.health_events",
+    "rds.restart_events",
     "rds.tags",
     "rds.subnet_groups",
     "rds.custom_endpoints",

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
+import sys
 from contextlib import closing
 
 import pymysql
@@ -42,6 +44,8 @@ def test_a_cluster_from_creation_to_deletion(tmp_path):
         query(cluster, "INSERT INTO shop.t VALUES (7)")
         assert query(cluster, "SELECT @@aurora_server_id") == [("life-1",)]
         assert query(cluster, "SELECT @@aurora_server_id", "ReaderEndpoint") == [("life-2",)]
+        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", "migrate", "status", "--data-dir", str(directory)]
+        assert "has no migration" in subprocess.run(command, capture_output=True, text=True, timeout=60).stderr
 
         # A new password and a new class for the writer, interrupted by the manager's death.
         memory_sql = "SELECT @@innodb_buffer_pool_size"

@@ -39,6 +39,7 @@ from aurora_mysql.cluster.state.guards import (
     Guards,
     get_exported_path,
     get_imported_path,
+    has_api_rules,
     load_guards,
     read_guards,
     save_guards,
@@ -544,5 +545,9 @@ def _print_new_cluster(created: CreatedCluster, target: Path, elapsed_s: float, 
         print("once started, the cluster copies its data from the source's bucket, and needs access to it until then")
         print(f"if you never start it, delete the source's snapshot {created.origin_snapshot}")
     print(f"cluster {created.cluster_id} in {target}: LSN {created.lsn}, last commit {format_instant(created.time_us)}")
-    command = f"aurora-mysql start --data-dir {shlex.quote(str(target))} --port 0 --reader-port 0"
-    print(f"took {elapsed_s:.1f} s; start it on free ports with `{command}`")
+    command = f"aurora-mysql start --data-dir {shlex.quote(str(target))}"
+    if has_api_rules(DataDir(target)):
+        advice = f"on a port that its security groups allow, with `{command} --port PORT --reader-port 0`"
+    else:
+        advice = f"on free ports with `{command} --port 0 --reader-port 0`"
+    print(f"took {elapsed_s:.1f} s; start it {advice}")

@@ -92,6 +92,11 @@ def read_guards(directory: DataDir, root: RootKey | None, *, omit_settings: bool
     )
 
 
+def has_api_rules(directory: DataDir) -> bool:
+    """Return True if security groups of the API are attached to the cluster. This needs no key."""
+    return (directory.root / "managed" / API_RULES).exists()
+
+
 def has_configured_rules(directory: DataDir) -> bool:
     """Return True if the cluster's configuration file has security groups."""
     return ManagedSettings(directory, None).read(FILE_RULES) is not None

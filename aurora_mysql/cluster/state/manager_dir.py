@@ -9,6 +9,7 @@ manager/clusters/  the data directories of clusters that were created through th
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from typing import IO, Any
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
@@ -25,8 +26,15 @@ MANAGER_PEERS = "machine.manager.control"
 ADMIN_KEY_TABLE = "admin_key"
 #: The key of the API's encrypted clusters that name none.
 DEFAULT_KEY_FILE = "default.key"
+#: The configuration file in the directory of a cluster of the API.
+MANAGED_CONFIG = "cluster.toml"
 #: Supervisors start this module by name, because they import nothing of the manager.
 MANAGER_MODULE = "aurora_mysql.manager.main"
+
+
+def find_managed_config(root: Path) -> Path | None:
+    """Return the configuration file that the manager writes into the data directory `root`, if the API created it."""
+    return root / MANAGED_CONFIG if root.absolute().parts[-3:-1] == ("manager", "clusters") else None
 
 
 class ManagerDir:

@@ -13,6 +13,7 @@ from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.backups.automated import is_due, list_expired
 from aurora_mysql.manager.services.rds import maintenance
 from aurora_mysql.manager.services.rds.health_events import HealthReporter
+from aurora_mysql.manager.services.rds.restart_events import RestartReporter
 from aurora_mysql.manager.services.rds.time_windows import BACKUP_WINDOW, DAY_S, MAINTENANCE_WINDOW, try_parse_window
 from tests.support.local_api import NEW_CLUSTER, NEW_INSTANCE, open_api
 
@@ -164,6 +165,19 @@ def test_a_lasting_problem_is_one_event_and_a_short_one_is_none(api):
         api.run(reporter.report(api.manager.clusters["shop"], problems, now_s))
     assert list_messages(api, "failure") == [f"The DB cluster needs attention: {behind(121)}"]
     assert list_messages(api, "availability") == ["The DB cluster is healthy again"]
+
+
+def test_a_restart_that_was_not_requested_is_one_event(api):
+    reporter, cluster = RestartReporter(api.manager), api.manager.clusters["shop"]
+
+    def observe(pid, state="available"):
+        api.run(reporter.report(cluster, {"instances": [{"id": "one", "state": state, "pid": pid}]}))
+        return list_messages(api, "recovery")
+
+    assert observe(1) == observe(1) == observe(None, "failed") == observe(2, "starting") == []
+    assert observe(2) == observe(2) == ["DB instance restarted"]
+    reporter.forget(cluster, "one")
+    assert observe(3) == ["DB instance restarted"]
 
 
 def test_a_gateway_forwards_only_to_the_running_members_of_an_endpoint():

@@ -178,12 +178,14 @@ def test_a_group_without_rules_still_admits_nobody_in_a_copy(tmp_path, home, com
 
 
 def test_the_commands_name_what_they_do_not_copy(tmp_path, home, command):
-    assert "not copied" not in command("clone plain")
+    output = command("clone plain")
+    assert "not copied" not in output and "--port 0" in output
     home.add_guards()
     home.call("ModifyDBCluster", **HOME, EnableIAMDatabaseAuthentication=True)
     ManagedSettings(home.directory, None).write("configured_security_groups", {"rules": RULES})
     (home.directory.run / "config.json").write_text(json.dumps(PARAMETERS))
     output = command("clone copy")
+    assert "on a port that its security groups allow" in output
     for text in ("[[security_group]]", "[tls] require_secure_transport", "[logs] server_audit_logging", "IAM"):
         assert f"not copied: {text}" in output
     assert "not copied: the security groups" in command("clone --no-guards open")

@@ -65,8 +65,8 @@ def _check_endpoint(protocol: str, endpoint: str, destinations: str) -> None:
         )
     if not is_allowed(url, destinations):
         raise InvalidParameter(
-            f"The manager's configuration does not allow this endpoint at {url.origin}. Add it to"
-            " `[manager] notification_destinations`, and restart."
+            f"The manager's configuration does not allow this endpoint at {url.origin}. Add it, with its path or one"
+            " above, to `[manager] notification_destinations`, and restart."
         )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
 from aurora_mysql.cluster.state.config import SECTIONS, ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import DataDir, write_atomically
+from aurora_mysql.cluster.state.manager_dir import MANAGED_CONFIG
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
@@ -32,7 +33,7 @@ _NOT_INHERITED = ("secure_file_dir", "backup_retention_s", "backtrack_window_s")
 
 
 def find_config_path(directory: DataDir) -> Path:
-    return directory.root / "cluster.toml"
+    return directory.root / MANAGED_CONFIG
 
 
 def create_empty(directory: DataDir, password: str, key: str) -> None:

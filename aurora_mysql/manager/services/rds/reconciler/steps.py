@@ -26,6 +26,7 @@ from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, stop
 from aurora_mysql.manager.services.rds.reconciler.operations import REQUEST_TIMEOUT_S, check_listening
 from aurora_mysql.manager.services.rds.reconciler.plan import Kind, Observation, Step
 from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.restart_events import RestartReporter
 
 #: By the status that ends, an instance's event.
 _INSTANCE_EVENTS = {
@@ -156,6 +157,7 @@ class StepRunner:
         if record.get("last_writer", name) != name:
             message = f"Completed failover to DB instance: {name}"
             record_event(document, "db-cluster", self.cluster.identifier, ["failover"], message)
+            record_event(document, "db-instance", name, ["failover"], "DB instance promoted to writer")
         record["last_writer"] = name
 
     async def _run_operation(self) -> None:
@@ -222,4 +224,5 @@ class StepRunner:
                 category, message = _INSTANCE_EVENTS[record["attributes"]["DBInstanceStatus"]]
                 record["attributes"]["DBInstanceStatus"] = "available"
                 record.pop("restart", None)
+                self.manager.get_component(RestartReporter).forget(self.cluster, name)
                 record_event(document, "db-instance", name, [category], message)
