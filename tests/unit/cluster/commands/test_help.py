@@ -88,7 +88,8 @@ def test_bash_completion(typed: str, offered: str, capsys: pytest.CaptureFixture
 
 
 def test_every_file_of_conf_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
-    assert set(SAMPLES) == {path.name for path in (ROOT / "conf").iterdir() if path.name != "docker"}
+    # The subdirectories are used from a checkout.
+    assert set(SAMPLES) == {path.name for path in (ROOT / "conf").iterdir() if path.is_file()}
     for name in SAMPLES:
         assert cli.main(["sample", name]) == 0
         assert capsys.readouterr().out == (ROOT / "conf" / name).read_text()
