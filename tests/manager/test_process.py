@@ -63,7 +63,7 @@ def test_the_supervisor_restarts_its_manager_on_a_free_port_and_stops_it(tmp_pat
         manager.kill()
         assert cluster.query("SELECT 1") == [(1,)]
         port = int(url.rpartition(":")[2])
-        wait_for(lambda: is_port_free("127.0.0.1", port), 10, "the killed manager's last thread to end")
+        wait_for(lambda: is_port_free(port, "127.0.0.1"), 10, "the killed manager's last thread to end")
         with socket.create_server(("127.0.0.1", port)):
             cluster.start()
         assert manager.url != url
