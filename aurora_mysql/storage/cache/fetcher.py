@@ -51,14 +51,7 @@ class ChunkFetcher:
         return future.result()
 
     def _read(self, name: str) -> bytes:
-        location, backend = self.store.location, self.store.location.backend
-        try:
-            data = self.store.chunks.get(name)
-        except StorageError:
-            location.refresh()  # the chunks may have moved to a bucket
-            if location.backend == backend:
-                raise
-            data = self.store.chunks.get(name)
+        data = self.store.chunks.get(name)
         self.fetched_bytes += len(data)
         return data
 

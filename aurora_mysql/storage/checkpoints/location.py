@@ -56,6 +56,14 @@ class ChunkLocation(Sequence[BlobStore]):
         self._stores, self.backend = stores, backend
         self._write_marker(backend)  # the move may have been interrupted after one zone
 
+    def has_left(self, stores: list[BlobStore]) -> bool:
+        """Refresh, and return whether the chunks have moved out of `stores`. Raises like :meth:`refresh`.
+
+        A move is recorded before it deletes anything, so this explains a replica that a reader without a lock misses.
+        """
+        self.refresh()
+        return self.is_bucket and stores != list(self._stores)
+
     def switch_to(self, backend: ChunkBackend) -> None:
         """Declare that `backend` has all chunks. The caller holds the exclusive GC lock. Raises StorageError."""
         if self._write_marker(backend) < write_quorum(self.zones):

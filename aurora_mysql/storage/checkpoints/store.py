@@ -77,7 +77,7 @@ class CheckpointStore:
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self.cluster_id, self.root = cluster_id, root
         self.origin = Origin(volume_dir)
-        self.chunks = ChunkStore(self._stores, codec_for(root), self.origin.find_store)
+        self.chunks = ChunkStore(self._stores, codec_for(root), self.origin.find_store, self.location.has_left)
         self.archive = RedoArchive(self._stores, cluster_id, root)
 
     # -- checkpoints --------------------------------------------------------------------------------------------

@@ -46,6 +46,7 @@ class ChunkStore:
     Args:
         codec: packs and unpacks chunks in `put` and `get`.
         find_origin: returns a store with chunks that have not been copied here yet, if there is one.
+        has_left: updates `stores`, and returns whether the chunks have moved out of the given earlier stores.
     """
 
     def __init__(
@@ -53,13 +54,14 @@ class ChunkStore:
         stores: Sequence[BlobStore],
         codec: ChunkCodec = PLAIN_CHUNKS,
         find_origin: Callable[[], BlobStore | None] = lambda: None,
+        has_left: Callable[[list[BlobStore]], bool] = lambda _: False,
     ) -> None:
-        self._stores, self._find_origin = stores, find_origin
+        self._stores, self._find_origin, self._has_left = stores, find_origin, has_left
         self.codec = codec
 
     def with_codec(self, codec: ChunkCodec) -> ChunkStore:
         """Return a chunk store over the same blob stores with another codec."""
-        return ChunkStore(self._stores, codec, self._find_origin)
+        return ChunkStore(self._stores, codec, self._find_origin, self._has_left)
 
     def put(self, data: bytes) -> str:
         """Store `data` and return its name.
@@ -163,19 +165,21 @@ class ChunkStore:
     ) -> bytes:
         bad: list[BlobStore] = []
         failed: list[BlobStore] = []
-        origin = self._find_origin()
-        for store in sorted(self._stores, key=lambda store: store.concurrency):  # the nearest first
+        origin, stores = self._find_origin(), list(self._stores)
+        for store in sorted(stores, key=lambda store: store.concurrency):  # the nearest first
             packed = _read(store, name, failed)
             data = None if packed is None else decode(packed, name)
             if packed is None or data is None:
                 bad.append(store)
                 continue
-            for other in bad if repair and origin is None else ():
-                _repair(other, name, packed)
+            if bad and repair and origin is None and not self._has_left(stores):
+                for other in bad:
+                    _repair(other, name, packed)
             return data
         if origin is not None and (packed := _read(origin, name, failed)) and (data := decode(packed, name)):
             return data
-        if origin is not None and self._find_origin() is None:  # the copy has ended during this read
+        is_copied = origin is not None and self._find_origin() is None  # the copy has ended during this read
+        if is_copied or self._has_left(stores):
             return self._read_first_intact(name, decode, repair=repair)
         if origin in failed or len(failed) >= write_quorum(self._stores):
             raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")

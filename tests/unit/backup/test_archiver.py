@@ -183,6 +183,20 @@ def test_failures_failovers_and_a_move_leave_no_gap(tmp_path, bucket, seed):
     with_writer(tmp_path, work)
 
 
+@pytest.mark.parametrize("emptied_zones", [1, 3])
+def test_a_read_without_a_lock_follows_a_move_and_refills_no_zone(tmp_path, bucket, emptied_zones):
+    reader, file = CheckpointStore(tmp_path / "volume", CLUSTER_ID), tmp_path / "file"
+    file.write_text("rows")
+    publish_file(reader, file, 1)
+    (name,), zones = reader.all()[0].chunks, list(reader.location.zones)
+    packed = reader.chunks.get_packed(name)
+    Relocation(CheckpointStore(tmp_path / "volume", CLUSTER_ID), BUCKET, lambda _: None).run()
+    for zone in zones[emptied_zones:]:  # the move has not reached these zones yet
+        zone.write(f"chunks/{name[:2]}/{name}", packed)
+    assert reader.chunks.get(name) == b"rows"
+    assert not [key for zone in zones[:emptied_zones] for key in zone.list_names("chunks")]
+
+
 def test_the_volume_keeps_what_the_bucket_lacks_and_a_gap_is_an_error(tmp_path, bucket):
     async def work(writer):
         world = World(writer, BUCKET)
