@@ -8,6 +8,7 @@ from __future__ import annotations
 import itertools
 import shlex
 from contextlib import closing
+from datetime import UTC, datetime
 
 import boto3
 import pymysql
@@ -105,10 +106,33 @@ def test_every_machine_serves_the_same_state(api):
     assert api.read_variables(3) == api.variables
 
 
+def check_clone_and_backtrack(api, cluster):
+    """Insert a row, clone the cluster, and backtrack the original to the time before the row."""
+    before = datetime.now(UTC)
+    api.query(1, cluster, "INSERT INTO shop.item VALUES (9)")
+    source = {"SourceDBClusterIdentifier": "shop", "RestoreType": "copy-on-write", "UseLatestRestorableTime": True}
+    api.retry(3, "rds", "restore_db_cluster_to_point_in_time", DBClusterIdentifier="copy", **source)
+    instance = {"DBInstanceIdentifier": "copy-1", "DBInstanceClass": "db.t3.medium", "Engine": "aurora-mysql"}
+    api.retry(3, "rds", "create_db_instance", DBClusterIdentifier="copy", **instance)
+    clone = api.wait_for_instances(3, ["available"], "copy")
+    assert api.query(2, clone, "SELECT id FROM shop.item ORDER BY id") == [(7,), (9,)]
+    api.retry(3, "rds", "delete_db_cluster", DBClusterIdentifier="copy", SkipFinalSnapshot=True, DeleteDBInstances=True)
+
+    def find_status():
+        found = api.retry(3, "rds", "describe_db_cluster_backtracks", DBClusterIdentifier="shop")
+        return {found["DBClusterBacktracks"][0]["Status"]} - {"pending", "applying"}
+
+    api.retry(3, "rds", "backtrack_db_cluster", DBClusterIdentifier="shop", BacktrackTo=before)
+    assert wait_for(find_status, 120, "the backtrack", every_s=0.3) == {"completed"}
+    api.wait_for_instances(3, ["available"] * 2)
+    for number in (1, 2, 3):
+        assert api.query(number, cluster, "SELECT id FROM shop.item") == [(7,)]
+
+
 def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snapshot(api):
     names = {"DBClusterIdentifier": "shop", "Engine": "aurora-mysql"}
     master = {"MasterUsername": MASTER_USER, "MasterUserPassword": MASTER_PASSWORD}
-    api.retry(2, "rds", "create_db_cluster", **names, **master, DatabaseName="shop")
+    api.retry(2, "rds", "create_db_cluster", **names, **master, DatabaseName="shop", BacktrackWindow=3600)
     for name in ("shop-1", "shop-2"):
         api.retry(2, "rds", "create_db_instance", **names, DBInstanceIdentifier=name, DBInstanceClass="db.t3.medium")
     cluster = api.wait_for_instances(2, ["available"] * 2)
@@ -124,6 +148,7 @@ def test_losing_the_leading_managers_machine_loses_no_change_no_row_and_no_snaps
         assert api.query(number, cluster, "SELECT @@aurora_server_id", endpoint) == [("shop-2",)]
     api.call(2, "rds", "create_db_cluster_snapshot", DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="first")
     api.wait_for_snapshot(2, "first")
+    check_clone_and_backtrack(api, cluster)
     leader, _ = api.fleet.writer()
     survivor = leader.number % 3 + 1
     api.retry(leader.number, "iam", "create_user", UserName="last")
