@@ -279,7 +279,7 @@ MUTATIONS = (
         "collected under copies behind",
         _collected_under_copies_behind,
         ("collect", "cut", "az_plus_one"),
-        (551, 990),
+        (793, 1088),
     ),
     Mutation("obedience not proved", _fences_not_verified, ("revenant",), (145,)),
     Mutation("joined whatever came meanwhile", _join_without_recheck, ("slow", "lose", "errors"), (1073, 2445)),

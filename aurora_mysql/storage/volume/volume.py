@@ -80,7 +80,7 @@ class Volume(GroupCommit):
         self.sources = recovered.trusted
         self._scrubber = Scrubber(self, options, runtime)
         self.peers = Peers(self)
-        self._truncator = LogTruncator(self, options)
+        self._truncator, self._truncation_lock = LogTruncator(self, options), self._runtime.lock()
 
     def _create_writer(self, copy: Copy, read_scl: int | None = None) -> CopyWriter[Any]:
         if isinstance(copy, LocalCopy):
@@ -259,7 +259,8 @@ class Volume(GroupCommit):
         Tail copies also drop the segments below `tail_below_lsn`, which a durable checkpoint covers (see
         quorum/tail_copies.py).
         """
-        self._truncator.collect(below_lsn, tail_below_lsn)
+        with self._truncation_lock:  # a checkpoint and a full disk may each start a collection
+            self._truncator.collect(below_lsn, tail_below_lsn)
 
     def close(self) -> None:
         """Wait for batches in flight while there is a write quorum, then stop the threads. This is idempotent."""

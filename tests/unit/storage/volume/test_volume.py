@@ -8,6 +8,7 @@ import shutil
 import threading
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -197,6 +198,15 @@ def test_segments_rotate_and_collection_leaves_what_is_needed(rig: VolumeHarness
     assert [r.lsn for r in volume.read(50, last)] == list(range(50, last + 1))
     volume = rig.reopen()
     assert [r.lsn for r in volume.read(50, last)] == list(range(50, last + 1))
+
+
+def test_concurrent_collections_remove_each_segment_once(rig: VolumeHarness, caplog) -> None:
+    volume = rig.open()
+    last = write(volume, 300, 1000)
+    until(lambda: is_healthy(volume))
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(volume.collect, [last] * 4))
+    assert rig.first_lsn(1) > 1 and "can't be removed" not in caplog.text
 
 
 def test_collection_keeps_redo_for_a_lagging_copy(rig: VolumeHarness) -> None:
