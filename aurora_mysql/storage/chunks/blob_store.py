@@ -24,6 +24,8 @@ _NO_LINK = (errno.EXDEV, errno.EPERM, errno.EMLINK, errno.ENOTSUP, errno.ENOSYS)
 ARCHIVE_PREFIX = "redo"
 #: The directories of a blob store that hold backups.
 BACKUP_PREFIXES = ("checkpoints", "snapshots", ARCHIVE_PREFIX, "chunks")
+#: An empty object with this suffix says that the object without it was read, and was damaged.
+DAMAGED_SUFFIX = ".damaged"
 #: Archived redo leaves this share of a disk free, up to the maximum, so that it never stops the commits on that disk.
 _RESERVED_SHARE, _MAX_RESERVED_BYTES = 0.1, 8 << 30
 
@@ -71,6 +73,14 @@ class BlobStore(Protocol):
     def sync_shared(self, prefix: str) -> None:
         """Make the objects that were shared under ``prefix/`` durable."""
         ...
+
+
+def mark_object(store: BlobStore, name: str, *, is_damaged: bool) -> None:
+    """Add or remove the marker of a damaged object. Raises OSError."""
+    if is_damaged:
+        store.write(name + DAMAGED_SUFFIX, b"")
+    elif store.has(name + DAMAGED_SUFFIX):
+        store.remove(name + DAMAGED_SUFFIX)
 
 
 class LocalBlobStore:

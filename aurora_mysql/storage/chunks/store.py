@@ -3,6 +3,9 @@
 A chunk is named by the BLAKE2b digest of its content. Successive checkpoints therefore share unchanged chunks, and a
 reader can detect a damaged chunk and use another replica. A codec (codec.py) names and packs the chunks; one store may
 hold chunks of several codecs.
+
+A failed read says nothing about a chunk. A chunk whose replicas were all read, and are all damaged, is not deleted
+either: it gets a marker, so that the next put replaces it.
 """
 
 from __future__ import annotations
@@ -16,7 +19,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
-from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
+from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, is_intact
 
 __all__ = ["CHUNK_BYTES", "ChunkScrubStats", "ChunkStore", "map_ordered"]
@@ -30,11 +33,12 @@ R = TypeVar("R")
 
 @dataclass(slots=True)
 class ChunkScrubStats:
-    """The results of a scrub: bytes read, replicas repaired, and chunks with no intact replica."""
+    """The results of a scrub. The `lost` objects have no intact replica; `unread` counts those that may have one."""
 
     checked_bytes: int = 0
     repaired: int = 0
     lost: list[str] = field(default_factory=list)
+    unread: int = 0
 
 
 class ChunkStore:
@@ -74,11 +78,13 @@ class ChunkStore:
         return name
 
     def list_stored(self) -> set[str]:
-        """Return the chunks that are in every store that answers. Raises StorageError if too few do."""
+        """Return the chunks that every store that answers has, without a marker. Raises StorageError if too few do."""
         listings: list[set[str]] = []
         for store in self._stores:
             try:
-                listings.append({key.rpartition("/")[2] for key in store.list_names(_DIRECTORY)})
+                names = {key.rpartition("/")[2] for key in store.list_names(_DIRECTORY)}
+                markers = {name for name in names if name.endswith(DAMAGED_SUFFIX)}
+                listings.append(names - markers - {marker.removesuffix(DAMAGED_SUFFIX) for marker in markers})
             except OSError as error:
                 log.log(log_level_for(error), "chunks not listed in %s: %s", store, error)
         if len(listings) < write_quorum(self._stores):
@@ -112,10 +118,12 @@ class ChunkStore:
         key = _object_key(name)
         for store in self._stores:
             try:
-                if not store.has(key):
+                if not (is_stored := store.has(key)) or store.has(key + DAMAGED_SUFFIX):
                     if packed is None:
                         packed = pack()
                     store.write(key, packed)
+                    if is_stored:
+                        store.remove(key + DAMAGED_SUFFIX)
                 stored += 1
             except OSError as error:
                 log.log(log_level_for(error), "chunk not stored in %s: %s", store, error)
@@ -151,7 +159,7 @@ class ChunkStore:
         """Return the chunk from the first store with an intact replica, and repair the stores tried before it.
 
         Raises:
-            ChunkUnavailableError: too many stores have failed to tell whether they have it.
+            ChunkUnavailableError: no store has returned it intact, but one that has failed may have it.
             StorageError: no store has an intact replica.
         """
         return self._read_first_intact(name, self.codec.unpack)
@@ -181,7 +189,7 @@ class ChunkStore:
         is_copied = origin is not None and self._find_origin() is None  # the copy has ended during this read
         if is_copied or self._has_left(stores):
             return self._read_first_intact(name, decode, repair=repair)
-        if origin in failed or len(failed) >= write_quorum(self._stores):
+        if failed:
             raise ChunkUnavailableError(f"chunk {name} can't be read from {', '.join(map(str, failed))}")
         raise StorageError(f"chunk {name} has no intact replica")
 
@@ -191,31 +199,27 @@ class ChunkStore:
         stats: ChunkScrubStats | None = None,
         is_needed: Callable[[str], bool] = lambda _: True,
     ) -> list[str]:
-        """Check and repair every replica of `names`, add to `stats`, and return the needed chunks that are lost.
-
-        The damaged replicas of a lost chunk are removed, so that the next put writes it again.
-        """
+        """Check and repair every replica of `names`, add to `stats`, and return the needed chunks that are lost."""
         stats = ChunkScrubStats() if stats is None else stats
         lost: list[str] = []
         for name in dict.fromkeys(names):
-            intact: bytes | None = None
-            bad: list[BlobStore] = []
-            for store in self._stores:
-                packed = _read(store, name, [])
-                stats.checked_bytes += len(packed or b"")
-                if packed is not None and is_intact(packed, name):
-                    intact = packed
-                else:
-                    bad.append(store)
-            for store in bad:
-                if intact is not None:
-                    _repair(store, name, intact)
-                    stats.repaired += 1
-                else:
-                    _remove(store, name)
-            if intact is None and is_needed(name):
+            failed: list[BlobStore] = []
+            replicas = [(store, _read(store, name, failed)) for store in self._stores]
+            stats.checked_bytes += sum(len(packed or b"") for _, packed in replicas)
+            checked = [(store, packed and _verify_packed(packed, name)) for store, packed in replicas]
+            if (intact := next((packed for _, packed in checked if packed), None)) is not None:
+                for store, packed in checked:
+                    if not packed:
+                        _repair(store, name, intact)
+                        stats.repaired += 1
+                    _set_marker(store, name, is_damaged=False)
+            elif failed:
+                stats.unread += 1
+            elif is_needed(name):
                 log.error("chunk %s has no intact replica", name)
                 lost.append(name)
+                for store in (store for store, packed in replicas if packed is not None):
+                    _set_marker(store, name, is_damaged=True)
         stats.lost += lost
         return lost
 
@@ -233,7 +237,8 @@ class ChunkStore:
         keep, removed = {_object_key(name) for name in names}, 0
         for store in self._stores:
             try:
-                for key in [listed_key for listed_key in store.list_names(_DIRECTORY) if listed_key not in keep]:
+                listed = store.list_names(_DIRECTORY)
+                for key in [key for key in listed if key.removesuffix(DAMAGED_SUFFIX) not in keep]:
                     check()
                     store.remove(key)
                     removed += 1
@@ -294,8 +299,8 @@ def _repair(store: BlobStore, name: str, packed: bytes) -> None:
         log.log(log_level_for(error), "chunk %s not repaired in %s: %s", name, store, error)
 
 
-def _remove(store: BlobStore, name: str) -> None:
+def _set_marker(store: BlobStore, name: str, *, is_damaged: bool) -> None:
     try:
-        store.remove(_object_key(name))
+        mark_object(store, _object_key(name), is_damaged=is_damaged)
     except OSError as error:
-        log.log(log_level_for(error), "chunk %s not removed in %s: %s", name, store, error)
+        log.log(log_level_for(error), "the marker of chunk %s is not updated in %s: %s", name, store, error)
