@@ -44,6 +44,11 @@ groups:
           max by (job, cluster) (
             aurora_mysql_instance_info and on (job, instance) aurora_mysql_archive_lag_seconds > 60
           )
+      - alert: BackupDamaged # `aurora-mysql status` names what the bucket can't restore: see docs/backups.md
+        expr: |
+          max by (job, cluster) (
+            aurora_mysql_instance_info and on (job, instance) aurora_mysql_backup_problems > 0
+          )
       - alert: RestoreWindowShortened # by a full disk: see docs/backups.md
         expr: |
           max by (job, cluster) (

@@ -57,7 +57,7 @@ class Checkpointer:
         return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + self._file.base_lsn
 
     async def take(self, *, needs_proof: bool = False) -> int:
-        """Publish a checkpoint at the visible LSN, unless one exists already.
+        """Publish a checkpoint at the visible LSN, unless a complete one exists already.
 
         With `needs_proof` it is proved if the rate limit allows, so that the earlier ones and their redo can go.
 
@@ -68,8 +68,7 @@ class Checkpointer:
             StorageError: if the file can't be stored or verified. Earlier checkpoints are unaffected.
         """
         async with self._lock:
-            newest = next(iter(await asyncio.to_thread(self._store.summarize)), None)
-            if newest is None or newest.lsn < self._engine.visible_lsn:
+            if await asyncio.to_thread(self._find_newest_complete_lsn) < self._engine.visible_lsn:
                 await self._publish_or_clean_up(needs_proof)
             if self._may_prove():
                 self.proof = asyncio.create_task(self._prove_if_due(needs_proof), name="checkpoint-proof")
@@ -78,6 +77,12 @@ class Checkpointer:
     def stop(self) -> None:
         if self.proof is not None:
             self.proof.cancel()
+
+    def _find_newest_complete_lsn(self) -> int:
+        """Return -1 if there is no checkpoint. Raises StorageError if nothing may be published."""
+        store = self._store
+        store.check_history()
+        return max((checkpoint.lsn for checkpoint in store.select_complete(store.summarize())), default=-1)
 
     async def _publish_or_clean_up(self, needs_proof: bool) -> None:
         marker = self._engine.directory / IN_PROGRESS_MARKER
@@ -156,7 +161,8 @@ class Checkpointer:
         store = self._store
         if not any(one.checked and not one.proved for one in store.summarize()[:1]):
             return None
-        newest, proved = store.find_newest(lambda _: True), store.find_newest(lambda one: one.proved)
+        newest = store.find_newest(lambda _: True)
+        proved = store.find_newest(lambda one: one.proved and bool(store.select_complete([one])))
         now_us, window_us = time.time_ns() // 1000, round(store.retention.window_s * 1e6)
         if newest is None or not (is_needed or is_proof_due(newest, proved, now_us, window_us)):
             return None

@@ -82,6 +82,12 @@ async def verify_checkpoint(
     return float(stdout)
 
 
+def prove_file(path: Path, root: RootKey | None, lsn: int, time_us: int) -> None:
+    """Read all tables of a file in this process. Raises DamagedFileError or duckdb.Error."""
+    with open_read_only(path, root) as connection:
+        _verify(connection, lsn, time_us, lambda _: True)
+
+
 def _verify(connection: duckdb.DuckDBPyConnection, lsn: int, time_us: int, needs_scan: Callable[[str], bool]) -> None:
     memory = MemoryLimit(connection, _MEMORY_BYTES)
     meta = dict(connection.execute("SELECT k, v FROM aurora_meta").fetchall())
@@ -155,8 +161,7 @@ def main() -> int:
         if options.volume is not None:
             _verify_stored(options, root, sys.stdin.buffer.readline(), json.loads(sys.stdin.buffer.readline()))
         else:  # during an upgrade, an instance of an earlier release asks for the proof of its copy
-            with open_read_only(options.file, root) as connection:
-                _verify(connection, options.lsn, options.time_us, lambda _: True)
+            prove_file(options.file, root, options.lsn, options.time_us)
     except DamagedFileError as error:
         print(error, file=sys.stderr)
         return _EXIT_DAMAGED

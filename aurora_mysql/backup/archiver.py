@@ -9,12 +9,15 @@ Invariant: every record after the oldest restore point is in the volume or in th
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from aurora_mysql.backup.archived_redo import find_last_time
+from aurora_mysql.backup.lineage import HistoryCheck, find_commit_time
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.redo.archive import archive
@@ -45,17 +48,20 @@ class ArchiveStatus:
         lag_s: the age of the oldest work that is still to do, or 0.
         complete_us: the bucket has every commit up to this time (Unix microseconds); 0 if that is not known yet.
         error: why the last attempt failed; empty if it succeeded.
+        problems: why the bucket can't restore all that it should.
     """
 
     url: str = ""
     lag_s: float = 0.0
     complete_us: int = 0
     error: str = ""
+    problems: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the `archive` object of the volume's status."""
         until = format_instant(self.complete_us) if self.complete_us else None
-        return {"url": self.url or None, "lag_s": self.lag_s, "complete_until": until, "error": self.error or None}
+        progress = {"lag_s": self.lag_s, "complete_until": until, "error": self.error or None}
+        return {"url": self.url or None, **progress, "problems": list(self.problems)}
 
 
 class Archiver:
@@ -82,9 +88,17 @@ class Archiver:
         self._limit_bytes, self._may_shorten, self._upload_settings = limit_bytes, may_shorten, upload_settings
         #: The bucket has the volume's records below this LSN; 0 until the bucket has been listed.
         self._next_lsn = 0
+        self.history = HistoryCheck(store, reader, get_vdl)
+        #: The last record that was archived, and the time of its commit.
+        self._last_archived = 0, 0
         self._behind_since_s: float | None = time.monotonic() if store.location.is_bucket else None
         self._complete_us, self._error = 0, ""
         self._stopped, self._upload_lock = threading.Event(), threading.Lock()
+
+    @property
+    def archived_lsn(self) -> int:
+        """The LSN up to which this writer has found or put the volume's records in the bucket."""
+        return max(self._next_lsn - 1, 0)
 
     def start(self) -> None:
         start_thread(self._run, "archiver")
@@ -121,6 +135,9 @@ class Archiver:
             if not self._store.location.is_bucket:
                 return
             self._behind_since_s = self._behind_since_s or began_s
+            if refusal := self._attempt(self.history.require_own_bucket):
+                self._report(refusal)
+                return
             # The redo is uploaded even if the settings are not, such as while their key is unavailable.
             errors = error, self._attempt(self._upload_settings), self._attempt(lambda: self._upload_redo(vdl))
             self._report(next(filter(None, reversed(errors)), ""))
@@ -137,6 +154,11 @@ class Archiver:
         for span in self._archive(self._next_lsn, vdl):
             self._next_lsn = span.last_lsn + 1
 
+    def upload_again(self, from_lsn: int, to_lsn: int) -> None:
+        """Upload records that the bucket has lost. Raises StorageError."""
+        for span in self._archive(from_lsn, to_lsn):
+            self._store.archive.mark_damaged(span, is_damaged=False)
+
     def release(self, needed_lsn: int, *, is_disk_full: bool = False) -> int:
         """Expire the archived redo below `needed_lsn`, and return the LSN below which the volume needs no redo.
 
@@ -144,6 +166,8 @@ class Archiver:
         disk. Raises StorageError.
         """
         store = self._store
+        if store.location.is_bucket and (refusal := self._attempt(self.history.require_own_bucket)):
+            raise StorageError(refusal)
         store.expire_redo(needed_lsn)
         is_relieved = is_disk_full and store.location.is_bucket
         wanted_lsn = self._get_vdl() if is_relieved else log_floor_lsn(self._reader.segment_sizes(), self._limit_bytes)
@@ -151,7 +175,10 @@ class Archiver:
             # Instances start from the newest checkpoints, and read the redo after them from the volume.
             wanted_lsn = min(wanted_lsn, store.fallback_lsn() + 1)
         if store.location.is_bucket:
-            return max(needed_lsn, min(wanted_lsn, self._next_lsn))
+            if (wanted_lsn := min(wanted_lsn, self._next_lsn)) <= needed_lsn:
+                return needed_lsn
+            # The volume may have the last copy of records that the bucket has lost since their upload.
+            return min(wanted_lsn, self._find_unarchived(max(needed_lsn, self._reader.first_lsn()), wanted_lsn))
         if wanted_lsn > needed_lsn:
             return self._spill_to_zones(needed_lsn, wanted_lsn)
         self._behind_since_s, self._error = None, ""
@@ -192,19 +219,27 @@ class Archiver:
             )
         return oldest_lsn
 
-    def _find_unarchived(self, from_lsn: int) -> int:
-        chain = self._store.archive.find_chain(from_lsn, durable=True)
-        return max((span.last_lsn + 1 for span in chain), default=from_lsn)
+    def _find_unarchived(self, from_lsn: int, enough_lsn: float = math.inf) -> int:
+        """Return the first record from `from_lsn` on that the archive lacks, or any LSN from `enough_lsn` on."""
+        for span in self._store.archive.find_chain(from_lsn, durable=True):
+            if (from_lsn := span.last_lsn + 1) >= enough_lsn:
+                break
+        return from_lsn
 
     def _archive(self, from_lsn: int, to_lsn: int) -> Iterator[RedoRange]:
         """Archive the records in the range, and yield each object once it is durable. Raises StorageError."""
-        records = self._reader.read(from_lsn, to_lsn)
+        records, (last_lsn, previous_us) = self._reader.read(from_lsn, to_lsn), self._last_archived
+        if last_lsn != from_lsn - 1:
+            previous_us = find_commit_time(self._reader, from_lsn - 1)
         while from_lsn <= to_lsn:
             if self._stopped.is_set():
                 raise StorageError("the writer is stopping")
             batch = _take_batch(records, from_lsn)
             span = RedoRange(batch[-1].lsn, from_lsn, peek_commit_time(batch[0]) or 0)
-            self._store.add_redo(span, b"".join(archive(_pace(batch), from_lsn, OBJECT_BYTES)))
+            self.history.note_upload(span)
+            self._store.add_redo(span, b"".join(archive(_pace(batch), from_lsn, OBJECT_BYTES)), previous_us)
+            previous_us = find_last_time(batch) or previous_us
+            self._last_archived = span.last_lsn, previous_us
             yield span
             from_lsn = span.last_lsn + 1
 

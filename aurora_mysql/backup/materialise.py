@@ -134,6 +134,12 @@ class RestoredFile:
             )
             self._connection.unregister("wanted_keys")
 
+    def count_rows(self, table: Table) -> int:
+        """Return the number of rows of `table`. Raises like :meth:`rows`."""
+        next(self.rows(table, 1), None)
+        ((count,),) = self._connection.execute(f"SELECT count(*) FROM main.{table.physical_name}").fetchall()
+        return int(count)
+
     def close(self) -> None:
         self._connection.close()
 

@@ -48,8 +48,7 @@ class OriginCopier:
             return
         # Later manifests and pins refer only to these chunks and to new ones.
         with store.lock("alone"):
-            states = (*store.all(), *store.snapshots(), *store.list_pins())
-            names = sorted({name for state in states for name in state.all_chunks} - store.chunks.list_stored())
+            names = sorted(store.list_referenced() - store.chunks.list_stored())
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return

@@ -18,6 +18,7 @@ from typing import Any, NoReturn
 import aurora_mysql
 from aurora_mysql.cluster.commands.background import StartOptions, is_detached, start_detached
 from aurora_mysql.cluster.commands.backup import BackupCommands, join_relative_times
+from aurora_mysql.cluster.commands.backup_verify import BackupVerifyCommand
 from aurora_mysql.cluster.commands.bucket import BucketCommands
 from aurora_mysql.cluster.commands.copy import CopyCommands
 from aurora_mysql.cluster.commands.health import assess_health
@@ -140,6 +141,7 @@ def _build_parser() -> argparse.ArgumentParser:
     FleetCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
     BackupCommands(_load_config, _call_supervisor).add_to(command)
+    BackupVerifyCommand(_load_config).add_to(command)
     BucketCommands(_load_config, _call_supervisor).add_to(command)
     MigrateCommands(_load_config).add_to(command)
     KeyCommands(_load_config).add_to(command)

@@ -237,8 +237,11 @@ class BackupStats:
     is_shortened: bool = False
 
 
-def collect_archive(lag_s: float) -> Sequence[Family]:
-    return [gauge("archive_lag_seconds", lag_s, "How far the redo archive is behind.")]
+def collect_archive(lag_s: float, problems: int) -> Sequence[Family]:
+    return [
+        gauge("archive_lag_seconds", lag_s, "How far the redo archive is behind."),
+        gauge("backup_problems", problems, "Reasons why the bucket can't restore all that it should."),
+    ]
 
 
 def collect_backups(stats: BackupStats, *, vdl: int, window_s: float, now_s: float) -> Sequence[Family]:

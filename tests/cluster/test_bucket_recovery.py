@@ -2,25 +2,31 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
 import time
 from contextlib import closing
 from datetime import datetime
+from types import SimpleNamespace
 
 import pymysql
 import pytest
 
+from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
 from aurora_mysql.encryption.local_key import create_key_file
 from aurora_mysql.storage.chunks.blob_store import BACKUP_PREFIXES, LocalBlobStore
 from tests.cluster.test_released_data import RELEASED, query_as, unpack
-from tests.support.cluster import Cluster, wait_for
+from tests.support.cluster import Cluster, ask_supervisor, wait_for
+from tests.support.console import ConsoleClient, get_administrator_key
+from tests.support.counting_proxy import count_requests
 from tests.support.exhaustive import mark_seeds
 from tests.support.forked_cli import can_fork, run_forked
 from tests.support.marked_load import MarkedLoad, digest
@@ -77,6 +83,13 @@ def read_admin_key(data_dir):
     return manager.read_admin_key(manager.open_key("", may_write=False))
 
 
+def read_backups_page(cluster):
+    variables = dict(re.findall(r"(AWS_\w+)='?([^'\s]+)", run_cli(cluster, "env")))
+    manager = SimpleNamespace(url=variables["AWS_ENDPOINT_URL"], variables=variables)
+    console = ConsoleClient(manager).log_in(*get_administrator_key(manager))
+    return console.request("/console/clusters/aurora/backups").text
+
+
 @pytest.mark.parametrize("is_encrypted", [True, pytest.param(False, marks=pytest.mark.exhaustive)])
 def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
     path, old_key, key = f"cluster-{is_encrypted}", tmp_path / "old.key", tmp_path / "new.key"
@@ -107,7 +120,7 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
         with seaweed.paused():
             load.run_for(30)
             status = cluster.status()
-            assert status["backup"] is None and status["volume"]["archive"]["lag_s"] > 0
+            assert status["volume"]["archive"]["lag_s"] > 0
             cluster.kill(next(one["id"] for one in status["instances"] if one["role"] == "writer"))
             load.run_for(30, timeout_s=25)  # a request to the bucket times out after 30 s
             late = load.mark()
@@ -136,6 +149,9 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
         done = run_alone(tmp_path, *restore, state, "--source-key", f"local:{key}", f"{name}/data")
         assert done.returncode == 0 and "kept: the manager's state" in done.stdout, done.stderr
     assert read_admin_key(tmp_path / "late" / "data") == admin_key
+    verify = ["backup", "verify", "--from", url, *seaweed.flags, "--source-key", f"local:{key}", "--all-snapshots"]
+    verified = run_alone(tmp_path, *verify)
+    assert verified.returncode == 0 and "snapshot kept: restored to" in verified.stdout, verified.stderr
 
     # Without --config, the restored settings apply.
     start = run_alone(tmp_path / "late", "start", "--detach", "--port=0", "--reader-port=0", "--readers=0")
@@ -166,6 +182,66 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
 
     before = run_alone(tmp_path, *restore, f"--to={time.time() - 3600}", "--source-key", f"local:{key}", "before")
     assert "before the earliest time" in before.stderr
+
+
+def test_the_cluster_refills_its_bucket_and_leaves_another_history_alone(seaweed, tmp_path):
+    def wait_for_health(is_wanted, what):
+        wait_for(lambda: is_wanted(assess_health(cluster.status())["problems"]), 60, what, every_s=0.3)
+
+    def verify(*arguments):
+        done = cluster.cli("backup", "verify", "--json", *arguments)
+        return done.returncode, json.loads(done.stdout)
+
+    def commit(*numbers):
+        for number in numbers:
+            cluster.query(f"INSERT d.t VALUES ({number})")
+        wait_for_backup(cluster, time.time())
+
+    bucket = seaweed.medium("watched").open_bucket()
+    with count_requests(seaweed.endpoint) as (endpoint, counts):
+        config = dataclasses.replace(seaweed, endpoint=endpoint).format_config("watched") + "check_interval_s = 1.0\n"
+        with closing(Cluster(tmp_path, readers=0, config=config + "[manager]\nenabled = true\n")) as cluster:
+            cluster.start()
+            cluster.query("CREATE DATABASE d")
+            cluster.query("CREATE TABLE d.t (id INT PRIMARY KEY)")
+            commit(1, 2)
+            run_cli(cluster, "snapshot", "create", "kept")
+
+            for name in list(bucket.list_names("")):
+                bucket.remove(name)
+            wait_for_health(lambda problems: "snapshot kept (a chunk is lost)" in str(problems), "the snapshot's loss")
+            wait_for(lambda: bucket.has("recovery.json") and bucket.has("owner.json"), 60, "the settings", every_s=0.2)
+            code, report = verify()
+            assert (code, report["restored"][0]["rows"]) == (1, 2) and "snapshot kept" in report["problems"][0]
+            page = read_backups_page(cluster)
+            assert "snapshot kept (a chunk is lost)" in page and "/watched" in page and "are continuous" not in page
+            run_cli(cluster, "snapshot", "delete", "kept")
+            wait_for_health(lambda problems: not problems, "the health to recover")
+
+            # A status lists nothing. The writer's check lists four directories each second.
+            before = counts["LIST"], time.monotonic()
+            for _ in range(20):
+                assert ask_supervisor(cluster.data_dir, "status")["backup"]["snapshots"] == []
+            assert counts["LIST"] - before[0] <= 4 * (time.monotonic() - before[1] + 2)
+
+            cluster.stop()
+            shutil.copytree(cluster.data_dir, tmp_path / "image", ignore=shutil.ignore_patterns("*.sock"))
+            cluster.start()
+            commit(3, 4, 5)
+            cluster.stop()
+            shutil.rmtree(cluster.data_dir)
+            (tmp_path / "image").rename(cluster.data_dir)
+            cluster.start()
+            for number in range(10, 16):
+                cluster.query(f"INSERT d.t VALUES ({number})")
+            wait_for_health(lambda problems: "commits that this data directory lacks" in str(problems), "the conflict")
+            assert verify()[1]["restored"][0]["rows"] == 5
+            assert "--accept-data-loss" in cluster.cli("bucket", "reclaim").stderr
+            run_cli(cluster, "bucket", "reclaim", "--accept-data-loss")
+            commit(16)
+            wait_for_health(lambda problems: not problems, "the backups to resume")
+            code, report = verify()
+            assert (code, report["restored"][0]["rows"]) == (0, 9)
 
 
 @pytest.mark.parametrize("release", mark_seeds(["c8aa619", "c48d5da", "0cb672b"], default=["0cb672b"]))

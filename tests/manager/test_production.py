@@ -19,6 +19,7 @@ from aurora_mysql.cluster.state.instance_list import free_port
 from tests.manager.test_backups import add_instance, delete_clusters, refuse, wait_for_snapshot
 from tests.support.certificates import write_certificate
 from tests.support.cluster import wait_for
+from tests.support.console import ConsoleClient, get_administrator_key
 from tests.support.greeting import is_greeted
 from tests.support.manager import ManagerProcess, query
 from tests.support.object_store import BUCKET, object_store
@@ -125,6 +126,8 @@ def test_a_role_gives_access_to_s3(site, objects):
 def test_the_command_line_and_the_api_show_one_list_of_snapshots(site, objects):
     rds, now, path = site.rds, datetime.now(UTC), f"clusters/{site.shop['DbClusterResourceId']}"
     wait_for(lambda: "recovery.json" in objects.names(path), 60, "the move to the bucket", every_s=0.2)
+    console = ConsoleClient(site).log_in(*get_administrator_key(site))
+    wait_for(lambda: path in console.request("/console/clusters/shop/backups").text, 30, "the console to name it")
     for name in ("By_Hand", "both"):
         assert run_cli(site, "snapshot", "create", name).returncode == 0
     assert list_snapshots(site).keys() == {"by_hand", "both"}

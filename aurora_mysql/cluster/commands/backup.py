@@ -48,7 +48,8 @@ from aurora_mysql.cluster.state.guards import (
 from aurora_mysql.cluster.state.managed_overrides import BACKUP, apply_backup_windows
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
-from aurora_mysql.errors import ConfigError, KeyUnavailableError
+from aurora_mysql.errors import ConfigError, KeyUnavailableError, StorageError
+from aurora_mysql.storage.checkpoints.references import read_every_snapshot
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.keyrings import Keyrings
@@ -169,7 +170,7 @@ class BackupCommands:
         root_id = store.snapshot(options.name).root
         freed_chunks = store.delete_snapshot(options.name)
         save_guards(get_imported_path(directory, options.name), None)
-        if root_id not in {directory.load().root_key_id, *(state.root for state in [*store.snapshots(), *store.all()])}:
+        if root_id not in ("", directory.load().root_key_id) and not _may_need_key(store, root_id):
             keyrings.remove(root_id)
         print(f"snapshot {options.name} deleted, {freed_chunks} chunk files freed")
         return 0
@@ -469,6 +470,15 @@ def join_relative_times(arguments: list[str]) -> list[str]:
         else:
             joined.append(argument)
     return joined
+
+
+def _may_need_key(store: CheckpointStore, root_id: str) -> bool:
+    """Return True unless every snapshot was read, and none is encrypted with the root key."""
+    try:
+        return any(snapshot.root == root_id for snapshot in read_every_snapshot(store.manifests, store.record))
+    except StorageError as error:
+        print(f"aurora-mysql: warning: the snapshot's keyring is kept: {error}", file=sys.stderr)
+        return True
 
 
 def _add_key_options(parser: argparse.ArgumentParser) -> None:

@@ -1,4 +1,4 @@
-"""The commands that name a bucket: `restore --from` and `bucket move`."""
+"""The commands that name a bucket: `restore --from`, `bucket move` and `bucket reclaim`."""
 
 from __future__ import annotations
 
@@ -9,27 +9,27 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.backup.history import find_in_bucket
+from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
 from aurora_mysql.backup.progress import Progress
+from aurora_mysql.backup.reclaim import delete_foreign_objects, find_foreign_objects
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.manager_state import TRANSFER_MODULE
 from aurora_mysql.cluster.commands.subcommands import add_action
-from aurora_mysql.cluster.state.api_snapshots import resolve_stored_name
+from aurora_mysql.cluster.state.bucket_source import BucketSource
 from aurora_mysql.cluster.state.cluster_key import key_for_new_cluster, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_checks import check_backup_bucket
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import write_guards
-from aurora_mysql.cluster.state.recovery_file import RecoveredState, RecoveryFile, RecoveryUploader
+from aurora_mysql.cluster.state.recovery_file import RecoveredState, RecoveryUploader
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG, format_settings
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir
-from aurora_mysql.encryption.keyring import unlock
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.relocation import Relocation
-from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.durable_files import write_durably
 
 _OPTIONS = ("endpoint", "region", "allow_http", "credentials_file")
@@ -47,7 +47,7 @@ def has_bucket_options(options: argparse.Namespace) -> bool:
     return any(getattr(options, name) for name in _OPTIONS)
 
 
-def _to_backend(url: str, options: argparse.Namespace) -> ChunkBackend:
+def to_backend(url: str, options: argparse.Namespace) -> ChunkBackend:
     if "://" not in url:
         raise ConfigError(f"{url!r} is not the address of a bucket, such as s3://bucket/path")
     credentials = options.credentials_file and str(Path(options.credentials_file).expanduser().absolute())
@@ -67,9 +67,15 @@ class BucketCommands:
         move = add_action(actions, "move", text, self.move)
         move.add_argument("url", help="an empty path in a bucket, such as s3://bucket/path")
         add_bucket_options(move)
+        text = (
+            "Resume the backups after this data directory was put back from an older copy. The bucket then has commits"
+            " that the directory lacks, and this command deletes them. To keep them, first run `restore --from`."
+        )
+        reclaim = add_action(actions, "reclaim", text, self.reclaim)
+        reclaim.add_argument("--accept-data-loss", action="store_true", help="delete; without this, only report")
 
     def move(self, options: argparse.Namespace) -> int:
-        config, backend = self._load_config(options), _to_backend(options.url, options)
+        config, backend = self._load_config(options), to_backend(options.url, options)
         directory = DataDir(config.data_dir)
         state = directory.load()
         check_backup_bucket(config, backend)
@@ -83,6 +89,26 @@ class BucketCommands:
         progress.finish()
         upload_recovery_file(directory, root, backend)
         print(f"the backups are now in {backend.url}")
+        return 0
+
+    def reclaim(self, options: argparse.Namespace) -> int:
+        config = self._load_config(options)
+        directory = DataDir(config.data_dir)
+        if not (state := directory.load()).medium.url:
+            raise ConfigError("this cluster has no bucket")
+        root = unlock_cluster(directory, state, key=config.encryption_key)
+        history = BackupHistory(directory.root, state.cluster_id, None, state.medium, root)
+        foreign = find_foreign_objects(history)
+        if not foreign.spans and not foreign.checkpoints:
+            print("the bucket has no commit that this data directory lacks")
+            return 0
+        print(f"another history has {len(foreign.spans)} objects of redo and {len(foreign.checkpoints)} checkpoints")
+        if foreign.last_time_us:
+            print(f"it has commits until at least {format_instant(foreign.last_time_us)}")
+        if not options.accept_data_loss:
+            raise ConfigError("nothing was deleted: stop every other copy of this cluster, and add --accept-data-loss")
+        delete_foreign_objects(history, foreign)
+        print("they are deleted, and the writer uploads its own history within a minute")
         return 0
 
 
@@ -102,27 +128,20 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     Raises:
         AuroraError: the bucket can't be read, lacks that state, or its key is unavailable.
     """
-    backend, source_key = _to_backend(options.source, options), options.source_key or ""
-    file = _read_recovery_file(backend)
-    recovered = file.open(source_key)
-    store = CheckpointStore(target / "volume", file.cluster_id, backend=backend)
-    snapshot = None if options.snapshot is None else _find_snapshot(store, options.snapshot)
-    root_id = snapshot.root if snapshot else file.root_key_id or next((one.root for one in store.all()), "")
-    keyring = file.find_keyring(root_id) if root_id else None
-    root = None if keyring is None else unlock([keyring], also=source_key)
-    key = key_for_new_cluster(keyring, root, target, key=options.key or "", source_key=source_key if root else "")
-    store = CheckpointStore(target / "volume", file.cluster_id, backend=backend, root=root)
-    point = find_in_bucket(store, until_us) if snapshot is None else None
-    base = snapshot if point is None else point.base
-    assert base is not None
+    source_key = options.source_key or ""
+    source = BucketSource(to_backend(options.source, options), target, source_key)
+    opened = source.open(options.snapshot, until_us)
+    file, recovered, store, point, base = source.file, source.recovered, opened.store, opened.point, opened.point.base
+    moved_key = source_key if opened.root else ""
+    key = key_for_new_cluster(opened.keyring, opened.root, target, key=options.key or "", source_key=moved_key)
     prepare_directory(target)
     progress = Progress("restore", len(set(base.all_chunks)), unit="chunks")
     created = create_from_checkpoint(
         target,
         store.chunks,
         base,
-        None if point is None else point.redo_chunks(),
-        lambda: (base.lsn, base.time_us) if point is None else (point.lsn, point.time_us),
+        point.redo_chunks() if options.snapshot is None else None,
+        lambda: (point.lsn, point.time_us),
         share=not options.copy,
         progress=progress.add,
         root=key.root,
@@ -145,29 +164,9 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     elif file.sealed is None:
         omitted.append("the manager's state and the file admin-password, which need [chunk_store] key")
     _print_settings(directory, recovered, omitted)
-    if point is not None and point.is_latest:
+    if options.snapshot is None and point.is_latest:
         print(f"the bucket has no commit after {format_instant(created.time_us)}")
     return created
-
-
-def _find_snapshot(store: CheckpointStore, text: str) -> Checkpoint:
-    snapshots = {snapshot.name: snapshot for snapshot in store.snapshots()}
-    if (name := resolve_stored_name(text, snapshots)) not in snapshots:
-        raise StorageError(f"there is no snapshot {text!r}; the bucket has {', '.join(snapshots) or 'none'}")
-    return snapshots[name]
-
-
-def _read_recovery_file(backend: ChunkBackend) -> RecoveryFile:
-    bucket = backend.open_bucket()
-    try:
-        if (file := RecoveryFile.try_read(bucket)) is not None:
-            return file
-        owner = bucket.read_owner()
-    except (OSError, ValueError) as error:
-        raise StorageError(f"{backend.url} can't be read: {error}") from error
-    if owner is None:
-        raise ConfigError(f"{backend.url} has no cluster's backups")
-    return RecoveryFile(owner)  # an earlier release has written only checkpoints and snapshots
 
 
 def _print_settings(directory: DataDir, recovered: RecoveredState, omitted: list[str]) -> None:

@@ -22,6 +22,17 @@ def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
     return {"state": "unavailable" if outages else "degraded" if problems else "ok", "problems": problems}
 
 
+def list_archive_problems(archive: Mapping[str, Any] | None) -> list[str]:
+    """Return the problems of the `archive` object of the volume's status, which an earlier release lacks."""
+    if not archive:
+        return []
+    problems = list(archive.get("problems", ()))
+    if archive["lag_s"] > _MAX_ARCHIVE_LAG_S:
+        cause = f": {archive['error']}" if archive["error"] and archive["error"] not in problems else ""
+        problems.append(f"the backup is {archive['lag_s']:.0f} s behind{cause}")
+    return problems
+
+
 def _find_outages(document: Mapping[str, Any]) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] != "available":
@@ -68,7 +79,6 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")
     if volume["usage"]["left_bytes"] <= 0:
         yield "the volume has reached its size limit (max_bytes)"
-    if (archive := volume.get("archive")) and archive["lag_s"] > _MAX_ARCHIVE_LAG_S:
-        yield f"the backup is {archive['lag_s']:.0f} s behind" + (f": {archive['error']}" if archive["error"] else "")
+    yield from list_archive_problems(volume.get("archive"))
     if lost := volume["chunk_scrub"]["lost"]:
         yield f"unrecoverable chunks: {lost}"

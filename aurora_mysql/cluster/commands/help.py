@@ -53,7 +53,12 @@ EXAMPLES = {
         "restore --to now restored",
         "restore --from s3://backups/shop --to now restored",
     ),
-    "bucket": ("bucket move s3://backups/shop --credentials-file /etc/aurora/bucket.env",),
+    "bucket": ("bucket move s3://backups/shop --credentials-file /etc/aurora/bucket.env", "bucket reclaim"),
+    "backup": (
+        "backup verify",
+        "backup verify --all-snapshots",
+        "backup verify --from s3://backups/shop --credentials-file bucket.env --to -1h",
+    ),
     "backtrack": ("backtrack --to -90s", "backtrack --to 2026-01-31T12:00:00Z"),
     "clone": ("clone staging",),
     "snapshot": (

@@ -106,7 +106,7 @@ class InstanceView:
         return {
             **volume_document(volume.status(patience_s), chunks),
             "disk": relief.document() if relief else {},
-            "archive": term.archiver.status().to_json(),
+            "archive": term.backup.status().to_json(),
         }
 
     def crash(self) -> None:

@@ -6,8 +6,10 @@ import asyncio
 import logging
 import os
 import time
+from functools import partial
 from typing import NoReturn
 
+from aurora_mysql.backup.lineage import is_foreign_checkpoint
 from aurora_mysql.cluster.instance.gc_tuning import GarbageCollector
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
@@ -99,6 +101,7 @@ class InstanceContext:
             self.state.cluster_id,
             backend=self.state.medium,
             root=root,
+            is_foreign=partial(is_foreign_checkpoint, self.volume_reader),
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
         self._status = "starting"

@@ -132,7 +132,8 @@ class InstanceMetrics:
         if instance.replication is not None:
             families += metrics.collect_replication(instance.replication.binlog, instance.replication.replica)
         if (term := self._role.term) is not None:
-            families += metrics.collect_archive(term.archiver.status().lag_s)
+            archive = term.backup.status()
+            families += metrics.collect_archive(archive.lag_s, len(archive.problems))
         backup_stats = self._backup_probe.poll({"past": self._read_backup_stats}).get("past")
         if backup_stats is not None:
             window_s = instance.config.backtrack_window_s
@@ -145,15 +146,14 @@ class InstanceMetrics:
         history = BackupHistory(
             instance.directory.root, instance.state.cluster_id, None, instance.state.medium, instance.root
         )
+        window_s = instance.checkpoints.retention.window_s
         try:
-            begin_us, begin_lsn = history.earliest()
-            checkpoints = history.store.summarize()
+            (begin_us, begin_lsn), checkpoints, shortened_by = history.summarize(window_s)
         except StorageError as error:
             log.warning("failed to collect backup metrics: %s", error)
             return None
         begin_s = begin_us / 1e6 if begin_us > 1 else 0.0
         if not checkpoints:
             return BackupStats(begin_s, begin_lsn)
-        newest = checkpoints[0]
-        is_shortened = history.store.shortening.find_cause(instance.checkpoints.retention.window_s) is not None
+        newest, is_shortened = checkpoints[0], shortened_by is not None
         return BackupStats(begin_s, begin_lsn, len(checkpoints), newest.lsn, newest.created_us / 1e6, is_shortened)

@@ -1,4 +1,4 @@
-"""Run the parts that only the writer has: the open volume, the redo stream, the archiver and the scrubber."""
+"""Run the parts that only the writer has: the open volume, the redo stream, the backup and the scrubber."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.backup.archiver import Archiver
+from aurora_mysql.backup.continuous import BackupOptions, ContinuousBackup
 from aurora_mysql.backup.origin_copy import OriginCopier
 from aurora_mysql.catalog.account_controls import with_login_restored
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
@@ -29,7 +29,6 @@ from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.rows.hidden_table import drop_hidden_tables
-from aurora_mysql.storage.checkpoints.repair import StoreRepair
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk
@@ -89,20 +88,27 @@ class WriterTerm:
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
         instance.engine.get_reader_pressure = self.stream.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
-        self.chunk_scrubber = ChunkScrubber(
-            StoreRepair(instance.checkpoints),
-            interval_s=instance.config.scrub_interval_s,
-            bytes_per_s=_share_scrub_rate(instance.config),
-        )
         self._origin_copier = OriginCopier(instance.checkpoints)
+        config, location = instance.config, instance.checkpoints.location
         uploader = RecoveryUploader(instance.directory, instance.root)
-        self.archiver = Archiver(
+        self.backup = ContinuousBackup(
             instance.checkpoints,
             instance.volume_reader,
             lambda: volume.vdl,
-            limit_bytes=instance.config.redo_limit_bytes,
-            may_shorten=instance.config.shorten_windows_when_full,
-            upload_settings=lambda: uploader.upload(instance.checkpoints.location[0]),
+            BackupOptions(
+                config.redo_limit_bytes,
+                config.shorten_windows_when_full,
+                config.bucket_check_interval_s,
+                config.bucket_scrub_interval_s,
+            ),
+            upload_settings=lambda: uploader.upload(location.bucket),
+            check_settings=lambda: uploader.check(location.bucket),
+        )
+        self.chunk_scrubber = ChunkScrubber(
+            self.backup.scrub_schedule,
+            interval_s=config.scrub_interval_s,
+            bytes_per_s=_share_scrub_rate(config),
+            is_due=self.backup.scrub_schedule.is_due,
         )
 
     @classmethod
@@ -171,7 +177,7 @@ class WriterTerm:
         if instance.replication is not None:
             instance.replication.start(self.volume.read)
         self.chunk_scrubber.start()
-        self.archiver.start()
+        self.backup.start()
         self._origin_copier.start()
         self._disk_watch = asyncio.create_task(self._watch_disk_space(), name="watch-room")
         if self.lease is not None:
@@ -213,10 +219,12 @@ class WriterTerm:
     def report(self) -> dict[str, Any]:
         """Return the writer's heartbeat fields. The supervisor needs most only in a multi-machine cluster."""
         replication, services = self._instance.replication, self._instance.services
-        fields = {
+        fields: dict[str, Any] = {
             "replication_error": None if replication is None else replication.replica.describe_error(),
             "modes": () if services is None else services.active_modes,
         }
+        if self._instance.checkpoints.location.is_bucket:
+            fields |= {"has_bucket": True, "upload_wanted": self.backup.monitor.wants_checkpoint}
         if self.lease is None:
             return fields
         locations = [layout_to_json(copy) for copy in self.volume.membership.layouts(Path())]
@@ -290,8 +298,8 @@ class WriterTerm:
         await asyncio.to_thread(self.chunk_scrubber.stop)
         await self.stream.stop()
         if finish_backup:
-            await asyncio.to_thread(self.archiver.finish, _LAST_UPLOAD_TIMEOUT_S)
-        self.archiver.stop()
+            await asyncio.to_thread(self.backup.archiver.finish, _LAST_UPLOAD_TIMEOUT_S)
+        self.backup.stop()
 
     # -- control requests -----------------------------------------------------------------------------------------
 
@@ -301,7 +309,7 @@ class WriterTerm:
         The volume also gives up archived redo beyond its limit. It always keeps what the readers need.
         """
         is_disk_full = not self.volume.has_free_space
-        below_lsn = await asyncio.to_thread(self.archiver.release, below_lsn, is_disk_full=is_disk_full)
+        below_lsn = await asyncio.to_thread(self.backup.release, below_lsn, is_disk_full=is_disk_full)
         # A connected reader may have to resume from the log at its current position.
         followers = self.stream.followers.values()
         followed_lsn = min((follower.visible_lsn + 1 for follower in followers), default=self.volume.vdl + 1)

@@ -103,6 +103,8 @@ class ClusterConfig:
     chunk_store_allow_http: bool = False
     chunk_store_credentials_file: str = ""
     chunk_store_key: str = ""
+    bucket_check_interval_s: float = 240.0
+    bucket_scrub_interval_s: float = 30 * 86_400.0
     s3_locations: str = ""
     s3_endpoint: str = ""
     s3_region: str = ""
@@ -317,6 +319,8 @@ SECTIONS: dict[str, dict[str, str]] = {
         "allow_http": "chunk_store_allow_http",
         "credentials_file": "chunk_store_credentials_file",
         "key": "chunk_store_key",
+        "check_interval_s": "bucket_check_interval_s",
+        "scrub_interval_s": "bucket_scrub_interval_s",
     },
     "s3": {
         "locations": "s3_locations",

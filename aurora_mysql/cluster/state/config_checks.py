@@ -60,6 +60,8 @@ _RANGES: dict[str, tuple[float, float]] = {
     "commit_timeout_s": (0.1, 3600),
     "checkpoint_interval_s": (1, 86_400),
     "scrub_interval_s": (0.1, 30 * 86_400),
+    "bucket_check_interval_s": (0.1, 86_400),
+    "bucket_scrub_interval_s": (0.1, 3650 * 86_400),
     "scrub_bytes_per_s": (0, 1 << 40),
     "slow_copy_after_s": (0, 3600),
     "backup_retention_s": (0, 35 * 86_400),

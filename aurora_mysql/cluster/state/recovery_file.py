@@ -32,11 +32,12 @@ _SOURCES = ("run/config.json", "admin-password", "managed/*", "manager/state", "
 
 
 class RecoveryUploader:
-    """Keeps the file of one cluster current. Use it from one thread at a time."""
+    """Keeps the file of one cluster current. One thread at a time uploads it."""
 
     def __init__(self, directory: DataDir, root: RootKey | None) -> None:
         self._directory, self._root = directory, root
         self._own_key: tuple[str, RootKey, Keyring] | None = None
+        self._uploaded: bytes | None = None
         self._uploaded_versions: list[tuple[Path, int, int]] | None = None
 
     def upload(self, bucket: BlobStore) -> None:
@@ -45,8 +46,13 @@ class RecoveryUploader:
         stats = [(path, path.stat()) for path in paths if path.suffix != ".tmp"]
         versions = [(path, stat.st_mtime_ns, stat.st_ino) for path, stat in stats]
         if versions != self._uploaded_versions:
-            bucket.write(_KEY, json.dumps(self._build_document()).encode())
-            self._uploaded_versions = versions
+            bucket.write(_KEY, document := json.dumps(self._build_document()).encode())
+            self._uploaded, self._uploaded_versions = document, versions
+
+    def check(self, bucket: BlobStore) -> None:
+        """Make the next upload replace the file if the bucket lacks it, or has it damaged. Raises OSError."""
+        if self._uploaded is not None and bucket.read(_KEY) != self._uploaded:
+            self._uploaded_versions = None
 
     def _build_document(self) -> dict[str, Any]:
         directory, root, state = self._directory, self._root, self._directory.load()

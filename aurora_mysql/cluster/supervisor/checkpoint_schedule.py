@@ -18,6 +18,8 @@ log = logging.getLogger(__name__)
 _URGENT_INTERVAL_S = 5.0
 #: A checkpoint of a large file waits this long for an instance that is restarting, which may have the least to store.
 _MAX_RESTART_WAIT_S = 30.0
+#: Without new commits, a checkpoint only lets old redo expire, and its listings of a bucket cost money.
+_IDLE_BUCKET_INTERVALS = 12
 
 
 class CheckpointSchedule:
@@ -25,12 +27,17 @@ class CheckpointSchedule:
         self._supervisor = supervisor
         self._last_s, self._due_s = time.monotonic(), math.inf
         self._task: asyncio.Task[None] | None = None
+        #: The writer's LSN before the last checkpoint that has succeeded.
+        self._checkpointed_lsn: int | None = None
 
     def start_if_due(self, now_s: float, fleet: Fleet | None) -> None:
         """Start a checkpoint if one is due and none is running."""
         writer, interval_s = self._supervisor.writer(), self._supervisor.config.checkpoint_interval_s
-        if writer is not None and writer.heartbeat.get("checkpoint_wanted"):
+        heartbeat = {} if writer is None else writer.heartbeat
+        if heartbeat.get("checkpoint_wanted") or heartbeat.get("upload_wanted"):
             interval_s = min(interval_s, _URGENT_INTERVAL_S)
+        elif heartbeat.get("has_bucket") and heartbeat["visible_lsn"] == self._checkpointed_lsn:
+            interval_s *= _IDLE_BUCKET_INTERVALS
         if writer is None or now_s - self._last_s < interval_s or not (self._task is None or self._task.done()):
             return
         self._due_s = min(self._due_s, now_s)
@@ -54,7 +61,7 @@ class CheckpointSchedule:
         machine, rank = ("", 0) if fleet is None else _choose_machine(fleet, worker)
         if control is None or (worker is None and not machine):
             return
-        needs_proof = bool(writer.heartbeat.get("checkpoint_wanted"))
+        needs_proof, lsn = bool(writer.heartbeat.get("checkpoint_wanted")), writer.heartbeat.get("visible_lsn")
         try:
             if fleet is not None and machine:
                 options = {"needs_proof": needs_proof} if rank else {}  # an earlier release refuses the argument
@@ -67,6 +74,7 @@ class CheckpointSchedule:
         try:
             collect_args = {"below_lsn": result["kept_lsn"] + 1, "data_bytes": result["data_bytes"]}
             await control.call("collect", timeout_s=CHECKPOINT_TIMEOUT_S, **collect_args)
+            self._checkpointed_lsn = lsn
         except ControlError as error:
             log.warning("%s has deleted no redo after this checkpoint: %s", writer.id, error)
 

@@ -8,7 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 
-from aurora_mysql.cluster.commands.health import assess_health
+from aurora_mysql.cluster.commands.health import assess_health, list_archive_problems
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.console import activity, charts
 from aurora_mysql.manager.console.access import KILL_SESSION, LIST_SESSIONS, LIST_STATEMENTS, ClusterAccess, UserAccess
@@ -109,9 +109,11 @@ async def _load_events(cluster: ClusterAccess, query: Query) -> Params:
 
 
 async def _load_backups(cluster: ClusterAccess, query: Query) -> Params:
-    snapshots = await cluster.user.list_rds(
-        "DescribeDBClusterSnapshots", "DBClusterSnapshots", DBClusterIdentifier=cluster.name
+    snapshots, (status, _) = await asyncio.gather(
+        cluster.user.list_rds("DescribeDBClusterSnapshots", "DBClusterSnapshots", DBClusterIdentifier=cluster.name),
+        _fetch_health(cluster),
     )
+    archive = (status.get("volume") or {}).get("archive") or {}
     now_s = time.time()
     restore_from, backtrack_from = map(cluster.description.get, ("EarliestRestorableTime", "EarliestBacktrackTime"))
     dated = [{**item, "time_s": to_seconds(item.get("SnapshotCreateTime") or now_s)} for item in snapshots]
@@ -120,6 +122,8 @@ async def _load_backups(cluster: ClusterAccess, query: Query) -> Params:
         "start_s": restore_from and math.ceil(to_seconds(restore_from)),
         "backtrack_s": backtrack_from and min(int(to_seconds(backtrack_from)), int(now_s)),
         "end_s": int(now_s),
+        "archive": archive,
+        "backup_problems": list_archive_problems(archive) or list(filter(None, [archive.get("error")])),
     }
 
 

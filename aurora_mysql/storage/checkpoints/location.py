@@ -14,6 +14,7 @@ from typing import Any
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
+from aurora_mysql.storage.chunks.object_store import ObjectStore
 from aurora_mysql.util.durable_files import write_durably
 
 log = logging.getLogger(__name__)
@@ -43,6 +44,13 @@ class ChunkLocation(Sequence[BlobStore]):
     @property
     def is_bucket(self) -> bool:
         return bool(self.backend.url)
+
+    @property
+    def bucket(self) -> ObjectStore:
+        """The only store of a cluster for which :attr:`is_bucket` is true."""
+        (store,) = self._stores
+        assert isinstance(store, ObjectStore), "the chunks are in the zones"
+        return store
 
     def refresh(self) -> None:
         """Switch to the bucket if the chunks have moved there. Raises StorageError if the bucket can't be opened."""

@@ -10,7 +10,6 @@ from pathlib import PurePosixPath
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
-from aurora_mysql.storage.remote.wire import UnreachableError
 
 log = logging.getLogger(__name__)
 
@@ -27,15 +26,15 @@ class Manifests:
 
     def list_all(self, kind: str, *, require_quorum: bool = False) -> set[str]:
         """Return the names of the manifests in any store. Raises StorageError if too few answer, as `read_all` does."""
-        names, answered = set[str](), 0
+        names, answered, cause = set[str](), 0, ""
         for store in self._stores:
             try:
                 names.update(manifest_name(key) for key in store.list_names(kind) if key.endswith(".json"))
                 answered += 1
             except OSError as error:
                 log.log(log_level_for(error), "%s not listed in %s: %s", kind, store, error)
-        if answered < (write_quorum(self._stores) if require_quorum else 1):
-            raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read")
+                cause = str(error)
+        self._check_answers(kind, answered, cause, require_quorum)
         return names
 
     def read(self, kind: str, name: str) -> Checkpoint | None:
@@ -49,6 +48,15 @@ class Manifests:
                 log.log(log_level_for(error), "%s not read in %s: %s", key, store, error)
         return None
 
+    def read_documents(self, kind: str, name: str) -> list[bytes]:
+        """Return the bytes of a manifest from every store that has it. Raises OSError if any store fails."""
+        return [data for store in self._stores if (data := store.read(f"{kind}/{name}.json")) is not None]
+
+    def read_surely(self, kind: str, name: str) -> Checkpoint | None:
+        """Return one manifest, or None if it is damaged or gone everywhere. Raises OSError if any store fails."""
+        states = (try_decode_manifest(data, f"{kind}/{name}.json") for data in self.read_documents(kind, name))
+        return next(filter(None, states), None)
+
     def summarize_checkpoints(self) -> list[Checkpoint]:
         """Return the checkpoints without their chunks, and read only the new manifests. Raises StorageError."""
         known, summaries = self._summaries, {}
@@ -59,7 +67,8 @@ class Manifests:
         return list(summaries.values())
 
     def has_snapshot(self, name: str) -> bool:
-        return any(f"{SNAPSHOTS}/{name}.json" in list_names(store, SNAPSHOTS) for store in self._stores)
+        """Return whether any store has the snapshot. Raises StorageError if none answers."""
+        return name in self.list_all(SNAPSHOTS)
 
     def write_new(self, kind: str, name: str, state: Checkpoint, check: Callable[[], None]) -> None:
         """Write the manifest of newly stored chunks. Remove it again if `check` shows that the GC lock was lost."""
@@ -97,12 +106,13 @@ class Manifests:
             StorageError: too few stores answered.
         """
         manifests: dict[str, Checkpoint] = {}
-        answered, decoded = 0, set[tuple[str, bytes | None]]()
+        answered, cause, decoded = 0, "", set[tuple[str, bytes | None]]()
         for store in self._stores:
             try:
                 documents = {key: store.read(key) for key in store.list_names(kind) if key.endswith(".json")}
             except OSError as error:
                 log.log(log_level_for(error), "%s not read in %s: %s", kind, store, error)
+                cause = str(error)
                 continue
             answered += 1
             for key, document in documents.items():
@@ -116,8 +126,7 @@ class Manifests:
                 known = manifests.get(name)
                 if known is None or (checkpoint.created_us, checkpoint.proved) > (known.created_us, known.proved):
                     manifests[name] = checkpoint
-        if answered < (write_quorum(self._stores) if require_quorum else 1):
-            raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read")
+        self._check_answers(kind, answered, cause, require_quorum)
         if kind == CHECKPOINTS:
             self._summaries = {name: _summarize(checkpoint) for name, checkpoint in manifests.items()}
         return manifests
@@ -130,18 +139,18 @@ class Manifests:
             except OSError as error:
                 log.log(log_level_for(error), "manifests not removed in %s: %s", store, error)
 
+    def _check_answers(self, kind: str, answered: int, cause: str, require_quorum: bool) -> None:
+        if answered < (write_quorum(self._stores) if require_quorum else 1):
+            raise StorageError(f"{kind}: only {answered} of {len(self._stores)} blob stores can be read: {cause}")
+
 
 def _summarize(checkpoint: Checkpoint) -> Checkpoint:
     return dataclasses.replace(checkpoint, chunks=(), redo=())
 
 
-def list_names(store: BlobStore, kind: str) -> list[str]:
-    """Return the object names of one kind, or an empty list if the store's machine is unreachable."""
-    try:
-        return list(store.list_names(kind))
-    except UnreachableError as error:
-        log.log(log_level_for(error), "%s not listed in %s: %s", kind, store, error)
-        return []
+def to_manifest_name(lsn: int) -> str:
+    """Return the name of the checkpoint at `lsn`."""
+    return f"{lsn:020d}"
 
 
 def manifest_name(key: str) -> str:

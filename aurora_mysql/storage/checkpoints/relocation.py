@@ -13,6 +13,7 @@ from contextlib import suppress
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests
+from aurora_mysql.storage.checkpoints.references import read_every_snapshot
 from aurora_mysql.storage.checkpoints.shortening import ShorteningRecord
 from aurora_mysql.storage.checkpoints.store import CHUNKS_ONLY_LSN, Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, BACKUP_PREFIXES
@@ -83,9 +84,11 @@ class Relocation:
             pins = store.list_pins()
             if any(pin.lsn != CHUNKS_ONLY_LSN for pin in pins):
                 return False
+            self._copied &= self._chunks.list_stored()
             for pin in pins:  # an instance whose cache lacks these chunks looks for them in the new location
                 self._copy_chunks(pin)
             source, target = Manifests(store.location), Manifests([self._bucket])
+            read_every_snapshot(source, store.record)  # the zones' copy of an unreadable one would be deleted
             self._copy_redo(allow_missing=False)
             for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):
                 target.drop(kind, lambda _: True)  # those of an interrupted move may be outdated
@@ -114,9 +117,10 @@ class Relocation:
 
     def _copy_redo(self, *, allow_missing: bool) -> None:
         archive, present = self._store.archive, set(self._bucket.list_names(ARCHIVE_PREFIX))
-        for span in [span for span in archive.list_ranges() if span.key not in present]:
-            if (packed := archive.get_packed(span)) is not None:
-                self._bucket.write(span.key, packed)
-                self._progress(1)
-            elif not allow_missing:
-                raise StorageError(f"{span.key} has no intact replica")
+        for span in [span for span in archive.list_ranges(require_all=True) if span.key not in present]:
+            try:
+                self._bucket.write(span.key, archive.get_packed(span))
+            except StorageError:
+                if not allow_missing:  # without the lock, the object may have expired
+                    raise
+            self._progress(1)

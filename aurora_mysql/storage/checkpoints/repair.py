@@ -5,7 +5,7 @@ from __future__ import annotations
 import bisect
 from collections.abc import Callable, Iterable
 
-from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
+from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
 from aurora_mysql.storage.chunks.manifest import encode_manifest
@@ -37,7 +37,7 @@ class StoreRepair:
         with store.lock("alone"):
             if after.startswith(ARCHIVE_PREFIX):
                 return store.archive.scrub_next(after, stats)
-            if not after and not store.location.is_bucket:
+            if not after:
                 self._repair_manifests()
             listing = [store.manifests.list_all(kind) for kind in (CHECKPOINTS, SNAPSHOTS)]
             if not after or listing != self._listing:
@@ -49,8 +49,7 @@ class StoreRepair:
             if not is_last:
                 return names[-1]
             self._names, self._listing = [], []
-            # A bucket has no second replica to repair the archive from.
-            return ARCHIVE_PREFIX if not store.location.is_bucket and any(store.archive.list_ranges()) else ""
+            return ARCHIVE_PREFIX if any(store.archive.list_ranges()) else ""
 
     def _read_references(self) -> None:
         states = (*self._store.all(), *self._store.snapshots())
@@ -65,6 +64,12 @@ class StoreRepair:
 
     def _repair_manifests(self) -> None:
         store = self._store
+        if store.location.is_bucket:
+            for kind in (CHECKPOINTS, SNAPSHOTS):
+                for name in store.manifests.list_all(kind):
+                    if store.manifests.read_surely(kind, name) is None and (copy := store.record.read(kind, name)):
+                        store.manifests.write(kind, name, copy)
+            return
         store.location.repair()
         store.shortening.repair()
         for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):
@@ -82,16 +87,24 @@ class StoreRepair:
             self._replicate(done, check)
         with store.lock("alone") as check:  # picks up checkpoints that were published meanwhile
             self._replicate(done, check)
-            for pin in store.list_pins():  # the blocks that an instance's cache has evicted
+            # These are the blocks that an instance's cache has evicted.
+            for pin in () if store.location.is_bucket else store.list_pins():
                 self._replicate_chunks(pin.chunks, done)
 
     def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
         store = self._store
         store.location.repair()
-        if not store.location.is_bucket:
-            store.archive.replicate()
+        if store.location.is_bucket:  # the writer's next check of the bucket updates the zones' record
+            return
+        store.archive.replicate()
         for kind, cluster_id in ((CHECKPOINTS, store.cluster_id), (SNAPSHOTS, None)):
-            for name, state in store.manifests.read_all(kind, cluster_id, require_quorum=True).items():
+            # The zones that have just moved are empty, so they are no quorum for the one that has the data.
+            listed = {manifest_name(key) for zone in store.location for key in zone.list_names(kind)}
+            states = store.manifests.read_all(kind, cluster_id, require_quorum=True)
+            for name in listed - set(states):
+                if (state := store.manifests.read_surely(kind, name)) and cluster_id in (None, state.cluster_id):
+                    states[name] = state
+            for name, state in states.items():
                 self._replicate_chunks(state.all_chunks, done)
                 check()
                 key, document = f"{kind}/{name}.json", encode_manifest(state)

@@ -60,6 +60,19 @@ def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int)
     return kept
 
 
+def choose_expired(
+    lsns: Sequence[int], readable: Sequence[RestorePoint], complete: Sequence[RestorePoint], now_us: int, window_us: int
+) -> set[int]:
+    """Return which of the checkpoints at `lsns` have expired. The `complete` ones are readable, and lack no chunk.
+
+    An incomplete checkpoint takes no other's place. An unreadable one expires once the window no longer reaches it.
+    """
+    kept = choose_retained(readable, now_us, window_us) | choose_retained(complete, now_us, window_us)
+    base_lsn = max((point.lsn for point in complete if point.time_us <= now_us - window_us), default=0)
+    readable_lsns, oldest_lsn = {point.lsn for point in readable}, min((base_lsn, *kept))
+    return {lsn for lsn in lsns if lsn not in kept and (lsn in readable_lsns or lsn < oldest_lsn)}
+
+
 def is_proof_due(newest: Checkpoint, proved: Checkpoint | None, now_us: int, window_us: int) -> bool:
     """Return True if `newest` should be read in full, and so replace `proved` as the last resort of a recovery.
 

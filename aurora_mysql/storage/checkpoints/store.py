@@ -18,18 +18,20 @@ from pathlib import Path
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.bucket_record import BucketRecord, BucketSummary, RecordedManifests
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
-from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, list_names, manifest_name
+from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name, to_manifest_name
 from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.checkpoints.redo_archive import RedoArchive, RedoRange
+from aurora_mysql.storage.checkpoints.references import UnreadableManifestError, list_referenced_chunks
 from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
     RestorePoint,
     Retention,
-    choose_retained,
+    choose_expired,
     needs_empty_database,
 )
-from aurora_mysql.storage.checkpoints.shortening import SHORTENING_KEY, ShorteningRecord
+from aurora_mysql.storage.checkpoints.shortening import ShorteningRecord
 from aurora_mysql.storage.chunks.blob_store import log_level_for, write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
@@ -39,11 +41,12 @@ from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
 
-__all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "Checkpoint", "CheckpointStore"]
+__all__ = ["CHUNKS_ONLY_LSN", "MIN_CHECKPOINTS", "OTHER_HISTORY", "Checkpoint", "CheckpointStore"]
 log = logging.getLogger(__name__)
 
 #: The LSN of a pin that retains no redo.
 CHUNKS_ONLY_LSN = 1 << 62
+OTHER_HISTORY = "the bucket has commits that this data directory lacks (see `aurora-mysql help bucket reclaim`)"
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,62}")
 
 
@@ -61,6 +64,7 @@ class CheckpointStore:
         retention: how far back :meth:`publish` keeps checkpoints.
         root: the root key of an encrypted cluster. All chunks and all files read or written are then encrypted, so no
             plaintext of a DuckDB file reaches a disk.
+        is_foreign: tells whether a bucket's checkpoint belongs to another history. It may raise StorageError.
     """
 
     def __init__(
@@ -71,9 +75,11 @@ class CheckpointStore:
         backend: ChunkBackend = ChunkBackend(),
         retention: Retention | None = None,
         root: RootKey | None = None,
+        is_foreign: Callable[[Checkpoint], bool] = lambda _: False,
     ) -> None:
         self.location = self._stores = ChunkLocation(backend, volume_dir)
-        self.directory, self.manifests = volume_dir, Manifests(self._stores)
+        self.record, self._is_foreign = BucketRecord(self._stores), is_foreign
+        self.directory, self.manifests = volume_dir, RecordedManifests(self._stores, self.record)
         self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self.cluster_id, self.root = cluster_id, root
         self.origin = Origin(volume_dir)
@@ -91,20 +97,23 @@ class CheckpointStore:
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
         with self.lock("publishing"), self._lock_exclusive() as check:
             self._check_pinned(checkpoint)
-            self.manifests.write_new(CHECKPOINTS, _to_name(checkpoint.lsn), checkpoint, check)
+            self.check_history()
+            self.manifests.write_new(CHECKPOINTS, to_manifest_name(checkpoint.lsn), checkpoint, check)
             self._collect_chunks(check, self._apply_retention(time.time_ns() // 1000))
 
     def record_proof(self, checkpoint: Checkpoint) -> None:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
         with self._lock_exclusive():
             self._check_pinned(checkpoint)
-            self.manifests.write(CHECKPOINTS, _to_name(checkpoint.lsn), dataclasses.replace(checkpoint, proved=True))
+            proved = dataclasses.replace(checkpoint, proved=True)
+            self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), proved)
 
     def withdraw_unproved(self) -> int:
         """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""
         with self._lock_exclusive():
+            self.check_history()
             checkpoints = self._read_checkpoints()
-            proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=None)
+            proved_lsn = max((one.lsn for one in self.select_complete(checkpoints) if one.proved), default=None)
             return 0 if proved_lsn is None else self._drop([one.lsn for one in checkpoints if one.lsn > proved_lsn])
 
     def collect(self) -> None:
@@ -131,18 +140,37 @@ class CheckpointStore:
     def summarize(self) -> list[Checkpoint]:
         """Return :meth:`all` without the names of the chunks. This reads only the manifests that are new."""
         self.location.refresh()
-        own = (one for one in self.manifests.summarize_checkpoints() if one.cluster_id == self.cluster_id)
-        return sorted(own, key=lambda checkpoint: checkpoint.lsn, reverse=True)
+        return self._select_own(self.manifests.summarize_checkpoints())
 
     def find_newest(self, accept: Callable[[Checkpoint], bool]) -> Checkpoint | None:
         """Return the newest readable checkpoint whose summary is accepted, or None."""
-        found = (self.manifests.read(CHECKPOINTS, _to_name(one.lsn)) for one in self.summarize() if accept(one))
+        found = (self.manifests.read(CHECKPOINTS, to_manifest_name(one.lsn)) for one in self.summarize() if accept(one))
         return next(filter(None, found), None)
 
     def all(self) -> list[Checkpoint]:
         """Return every readable checkpoint of this cluster, newest first."""
         self.location.refresh()
-        return sorted(self.manifests.read_all(CHECKPOINTS, self.cluster_id).values(), key=lambda c: c.lsn, reverse=True)
+        return self._select_own(self.manifests.read_all(CHECKPOINTS, self.cluster_id).values())
+
+    def select_complete(self, checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
+        """Return the `checkpoints` without those for which the last check of the bucket has missed a chunk."""
+        incomplete_lsns = self._read_summary().incomplete_lsns
+        return [checkpoint for checkpoint in checkpoints if checkpoint.lsn not in incomplete_lsns]
+
+    def select_foreign(self, checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
+        """Return those of a bucket's `checkpoints` that belong to another cluster or to another history."""
+        if not self.location.is_bucket:
+            return []
+        return [one for one in checkpoints if one.cluster_id != self.cluster_id or self._is_of_other_history(one)]
+
+    def list_foreign(self) -> list[Checkpoint]:
+        """Return the summaries of the bucket's foreign checkpoints. Raises StorageError."""
+        return self.select_foreign(self.manifests.summarize_checkpoints()) if self.location.is_bucket else []
+
+    def check_history(self) -> None:
+        """Raise StorageError if the bucket has foreign objects, which may be the last copy of acknowledged commits."""
+        if conflict := self._read_summary().conflict or (OTHER_HISTORY if self.list_foreign() else ""):
+            raise StorageError(conflict)
 
     def newest_lsn(self) -> int:
         """Return the LSN of the newest checkpoint, judging by manifest names only, or 0 if there is none."""
@@ -169,7 +197,8 @@ class CheckpointStore:
     def oldest_lsn(self) -> int:
         """Return the LSN above which redo is needed. It is 0 until the empty database has left the window."""
         now_us, window_us = time.time_ns() // 1000, round(self.retention.window_s * 1e6)
-        if needs_empty_database(_to_points(self.summarize()), now_us, window_us) and self.shortening.read() is None:
+        points = _to_points(self.select_complete(self.summarize()))
+        if needs_empty_database(points, now_us, window_us) and self.shortening.read() is None:
             return 0
         return self.oldest_checkpoint_lsn()
 
@@ -178,18 +207,24 @@ class CheckpointStore:
 
         With fewer than two verified checkpoints there is no fallback, so the result is 0 and the whole log is kept.
         """
-        return self._find_needed_lsn(lambda kept: kept[-1])
+        return self._find_needed_lsn(lambda _: self._list_lsns()[0])
 
     def fallback_lsn(self) -> int:
         """Return :meth:`oldest_checkpoint_lsn` as if only the newest two verified checkpoints were retained."""
-        return self._find_needed_lsn(lambda kept: [one for one in kept if one.is_verified][MIN_CHECKPOINTS - 1])
+        return self._find_needed_lsn(lambda verified: verified[MIN_CHECKPOINTS - 1].lsn)
 
-    def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], Checkpoint]) -> int:
+    def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], int]) -> int:
         with self._lock_exclusive():
-            kept, pinned = self.summarize(), self.list_pins()
-        if sum(checkpoint.is_verified for checkpoint in kept) < MIN_CHECKPOINTS:
-            return 0
-        return min(checkpoint.lsn for checkpoint in (choose(kept), *pinned))
+            self.check_history()
+            verified = [one for one in self.select_complete(self.summarize()) if one.is_verified]
+            if len(verified) < MIN_CHECKPOINTS:
+                return 0
+            return min((choose(verified), *(pin.lsn for pin in self.list_pins())))
+
+    def _list_lsns(self) -> list[int]:
+        """Return the LSNs of all checkpoints in order, including those whose manifest is unreadable or lost."""
+        names = self.manifests.list_all(CHECKPOINTS, require_quorum=True) | self.record.list_names(CHECKPOINTS)
+        return sorted(int(name) for name in names if name.isdigit())
 
     def record_shortening(self, cause: str) -> bool:
         """Give up the history before the oldest checkpoint. Return True if that is news, and shortens the window."""
@@ -230,7 +265,7 @@ class CheckpointStore:
         """Register `checkpoint`, whose chunks are already stored here, as a checkpoint of this cluster."""
         with self._lock_exclusive():
             own = dataclasses.replace(checkpoint, cluster_id=self.cluster_id, name="")
-            self.manifests.write(CHECKPOINTS, _to_name(own.lsn), own)
+            self.manifests.write(CHECKPOINTS, to_manifest_name(own.lsn), own)
 
     # -- snapshots ----------------------------------------------------------------------------------------------
 
@@ -352,14 +387,16 @@ class CheckpointStore:
             if not _NAME.fullmatch(name) or not self.manifests.has_snapshot(name):
                 raise StorageError(f"there is no snapshot {name!r}")
             self.manifests.drop(SNAPSHOTS, lambda key: key == f"{SNAPSHOTS}/{name}.json")
+            if self.location.is_bucket and self.manifests.has_snapshot(name):
+                raise StorageError(f"the bucket has refused to delete the snapshot {name!r}")
             return self._collect_chunks(check, self._read_checkpoints())
 
     # -- archived redo ------------------------------------------------------------------------------------------
 
-    def add_redo(self, span: RedoRange, data: bytes) -> None:
-        """Archive the encoded records of `span`. Raises StorageError."""
+    def add_redo(self, span: RedoRange, data: bytes, previous_us: int) -> None:
+        """Archive the encoded records of `span`, which follow a commit at `previous_us`. Raises StorageError."""
         with self._prevent_move() as check:
-            self.archive.put(span, data)
+            self.archive.put(span, data, previous_us)
             check()
 
     def expire_redo(self, below_lsn: int) -> None:
@@ -391,6 +428,10 @@ class CheckpointStore:
         """Return a context that retains stored chunks, but no redo. The caller enters it under the shared lock."""
         return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, tuple(names)))
 
+    def list_referenced(self) -> set[str]:
+        """Return every chunk that a manifest or a pin needs, under the exclusive lock. Raises StorageError."""
+        return self._list_referenced(self._read_checkpoints())
+
     def list_pins(self) -> list[Checkpoint]:
         """Return the pinned checkpoints. The caller holds the exclusive lock."""
         return self._gc_lock().pins()
@@ -413,29 +454,47 @@ class CheckpointStore:
         return list(self.manifests.read_all(CHECKPOINTS, self.cluster_id, require_quorum=True).values())
 
     def _drop(self, lsns: Sequence[int]) -> int:
-        keys = {f"{CHECKPOINTS}/{_to_name(lsn)}.json" for lsn in lsns}
+        keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in lsns}
         self.manifests.drop(CHECKPOINTS, keys.__contains__)
         return len(keys)
 
+    def _read_summary(self) -> BucketSummary:
+        return self.record.read_summary() or BucketSummary()
+
+    def _select_own(self, checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
+        own = [one for one in checkpoints if one.cluster_id == self.cluster_id]
+        foreign_lsns = {one.lsn for one in self.select_foreign(own)}
+        return sorted((one for one in own if one.lsn not in foreign_lsns), key=lambda one: one.lsn, reverse=True)
+
+    def _is_of_other_history(self, checkpoint: Checkpoint) -> bool:
+        try:
+            return not self.record.has(CHECKPOINTS, to_manifest_name(checkpoint.lsn)) and self._is_foreign(checkpoint)
+        except StorageError as error:  # an instance may start before enough copies of the volume can be read
+            log.debug("the checkpoint at LSN %d is not compared with the volume: %s", checkpoint.lsn, error)
+            return False
+
     def _apply_retention(self, now_us: int) -> list[Checkpoint]:
         """Drop the checkpoints that have expired, and return the others."""
-        checkpoints = self._read_checkpoints()
-        kept = choose_retained(_to_points(checkpoints), now_us, round(self.retention.window_s * 1e6))
-        retained_keys = {SHORTENING_KEY, *(f"{CHECKPOINTS}/{_to_name(lsn)}.json" for lsn in kept)}
-        self.manifests.drop(CHECKPOINTS, lambda key: key not in retained_keys)
-        remaining = self.manifests.list_all(CHECKPOINTS)  # a store may have refused to remove one
-        return [one for one in checkpoints if one.lsn in kept or _to_name(one.lsn) in remaining]
+        checkpoints, window_us = self._read_checkpoints(), round(self.retention.window_s * 1e6)
+        points, complete = _to_points(checkpoints), _to_points(self.select_complete(checkpoints))
+        expired = choose_expired(self._list_lsns(), points, complete, now_us, window_us)
+        keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
+        self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
+        return [checkpoint for checkpoint in checkpoints if checkpoint.lsn not in expired]
+
+    def _list_referenced(self, checkpoints: Sequence[Checkpoint]) -> set[str]:
+        pinned = {name for pin in self.list_pins() for name in pin.all_chunks}
+        return pinned | list_referenced_chunks(self.manifests, self.record, checkpoints)
 
     def _collect_chunks(self, check: Callable[[], None], checkpoints: Sequence[Checkpoint]) -> int:
-        """Remove unreferenced chunks. Remove none if a snapshot manifest is unreadable, as it may reference them."""
-        snapshots = self.manifests.read_all(SNAPSHOTS, None, require_quorum=True)
-        for store in self._stores:
-            for key in list_names(store, SNAPSHOTS):
-                if key.endswith(".json") and manifest_name(key) not in snapshots:
-                    log.warning("chunks are not collected, since %s in %s can't be read", key, store)
-                    return 0
-        states = [*checkpoints, *snapshots.values(), *self.list_pins()]
-        return self.chunks.keep_only((name for state in states for name in state.all_chunks), check)
+        """Remove unreferenced chunks, unless an unreadable manifest or another cluster's writer may need them."""
+        if self._read_summary().conflict:
+            return 0
+        try:
+            return self.chunks.keep_only(self._list_referenced(checkpoints), check)
+        except UnreadableManifestError as error:
+            log.warning("chunks are not collected: %s", error)
+            return 0
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         return get_locator(self.directory.parent).gc_lock(self.directory)
@@ -446,10 +505,6 @@ class CheckpointStore:
 
 def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
     return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]
-
-
-def _to_name(lsn: int) -> str:
-    return f"{lsn:020d}"
 
 
 def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:

@@ -116,7 +116,7 @@ class LocalBlobStore:
 
     def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
         names: list[str] = []
-        for directory, _, files in os.walk(self._root / prefix):
+        for directory, _, files in os.walk(self._root / prefix, onerror=_raise_unless_missing):
             below = Path(directory).relative_to(self._root)
             names += (f"{below}/{file}" for file in files)
         return iter(sorted(name for name in names if name > after))
@@ -140,7 +140,13 @@ class LocalBlobStore:
         return True
 
     def sync_shared(self, prefix: str) -> None:
-        for directory, _, _ in os.walk(self._root / prefix):
+        for directory, _, _ in os.walk(self._root / prefix, onerror=_raise_unless_missing):
             sync_directory(Path(directory))
         if path_checks.exists(self._root):
             sync_directory(self._root)
+
+
+def _raise_unless_missing(error: OSError) -> None:
+    """Make a walk fail, since it would otherwise report a directory that can't be read as empty."""
+    if not isinstance(error, FileNotFoundError):
+        raise error

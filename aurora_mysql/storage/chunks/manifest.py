@@ -62,6 +62,11 @@ class Checkpoint:
         return self.proved or self.checked
 
     @property
+    def commit_time_us(self) -> int:
+        """The exact time of the last commit, which identifies its history; 0 if `time_us` may be a later time."""
+        return self.time_us if self.is_verified and self.lsn and self.time_us != self.created_us else 0
+
+    @property
     def all_chunks(self) -> tuple[str, ...]:
         return self.chunks + self.redo
 

@@ -160,6 +160,10 @@ class VolumeReader:
         """Return the lowest readable LSN, or the first to be written if the log is empty."""
         return min((start for start, _ in self.segment_sizes()), default=self._readable()[1].start_lsn)
 
+    def list_epoch_starts(self) -> list[int]:
+        """Return the LSNs at which the writers have begun, in order."""
+        return sorted(start_lsn for _, start_lsn in self._readable()[1].entries)
+
     def segment_sizes(self) -> list[tuple[int, int]]:
         """Return ascending (start LSN, bytes) for the segments of the copy that reaches back farthest."""
         copies, history, _ = self._readable()

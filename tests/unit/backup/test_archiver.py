@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import json
 import random
 import shutil
@@ -28,9 +27,9 @@ from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
 from aurora_mysql.storage.checkpoints.relocation import Relocation
 from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from tests.support.checkpoints import publish_file, scrub
 from tests.support.exhaustive import mark_seeds
+from tests.support.faulty_bucket import REFUSED, TIMED_OUT, FaultyBucket
 from tests.support.redo_cluster import CLUSTER_ID
 from tests.unit.backup.test_new_cluster import instant_us, read_ids, restore_to, with_writer
 
@@ -80,18 +79,14 @@ class World:
         return len(marks)
 
 
-class FolderBucket(LocalBlobStore):
-    """A bucket in a directory. `failures` says for each write whether it fails "before" or "after" it is stored."""
+class FlakyBucket(FaultyBucket):
+    """`failures` says for each write whether it fails "before" or "after" it is stored."""
 
-    def __init__(self, root):
-        super().__init__(root)
+    def __init__(self):
+        super().__init__()
         self.failures = iter(())
-
-    def write(self, name, data):
-        if (failure := next(self.failures, "")) != "before":
-            super().write(name, data)
-        if failure:
-            raise OSError(errno.EIO, "timed out")
+        faults = {"": "", "before": REFUSED, "after": TIMED_OUT}
+        self.choose_fault = lambda kind, _: faults[next(self.failures, "")] if kind == "PUT" else ""
 
 
 @pytest.fixture(autouse=True)
@@ -100,10 +95,10 @@ def small_objects(monkeypatch):
 
 
 @pytest.fixture
-def bucket(tmp_path, monkeypatch):
-    folder = FolderBucket(tmp_path / "bucket")
-    monkeypatch.setattr(ChunkBackend, "open_bucket", lambda _: folder)
-    return folder
+def bucket(monkeypatch):
+    flaky = FlakyBucket()
+    monkeypatch.setattr(ChunkBackend, "open_bucket", lambda _: flaky)
+    return flaky
 
 
 def test_the_window_holds_beyond_the_redo_limit(tmp_path):
@@ -237,7 +232,7 @@ def test_an_encrypted_object_opens_only_with_its_key_cluster_and_name(tmp_path):
     root, span, text = RootKey.generate(), RedoRange(2, 1, 5), random.Random(1).randbytes(50)
     archive = CheckpointStore(tmp_path / "volume", "c", root=root).archive
     archive.put(span, text)
-    assert archive.get(span) == text and text not in archive.get_packed(span)
+    assert archive.get(span).data == text and text not in archive.get_packed(span)
     for path in tmp_path.glob("volume/*/redo/*"):
         shutil.copy(path, path.parent.parent / RedoRange(4, 3, 5).key)
     for cluster_id, key, name in [("c", RootKey.generate(), span), ("c", None, span), ("d", root, span)]:

@@ -51,6 +51,7 @@ def vanished(*instances: str) -> dict[tuple[str, str], str]:
         ({("b3", "crashed_tables"): ONE}, [("TableCrashed", "b")]),
         ({("a1", "binlog_replica_error"): ONE}, [("ReplicationFailed", "a")]),
         ({("a1", "archive_lag_seconds"): "61+0x30"}, [("BackupBehind", "a")]),
+        ({("a1", "backup_problems"): ONE}, [("BackupDamaged", "a")]),
         ({("a1", "restore_window_shortened"): ONE}, [("RestoreWindowShortened", "a")]),
         ({("a3", "etcd_available"): ZERO}, [("EtcdUnavailable", "a")]),
         ({("b1", 'etcd_member_up machine="m2"'): ZERO}, [("EtcdMemberDown", "b")]),

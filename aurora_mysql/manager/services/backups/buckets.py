@@ -14,7 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from aurora_mysql.errors import AuroraError
+from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.store import Document
@@ -117,6 +117,8 @@ def trim_bucket(backend: ChunkBackend, kept: Collection[str], lock_dir: Path) ->
     """Delete all that the `kept` snapshots and unfinished restores don't need. Return True if nothing is left."""
     store, bucket = CheckpointStore(lock_dir / "volume", "", backend=backend), backend.open_bucket()
     names = store.manifests.list_all(SNAPSHOTS)
+    if missing := sorted(set(kept) - names):  # the listing may be wrong, and the snapshot's chunks are still there
+        raise StorageError(f"the bucket doesn't list the snapshot {missing[0]}")
     needed = {f"{SNAPSHOTS}/{name}.json" for name in names if name in kept or name.startswith(SNAPSHOT_PREFIX)}
     listed = [key for prefix in (CHECKPOINTS, ARCHIVE_PREFIX, SNAPSHOTS) for key in bucket.list_names(prefix)]
     for key in sorted(set(listed) - needed):

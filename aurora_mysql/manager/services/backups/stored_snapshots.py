@@ -107,11 +107,15 @@ def _list_stored(
 ) -> tuple[set[str], list[Checkpoint]]:
     """Delete the `dropped` snapshots. Return the names of the others, and those that are not `known`."""
     store = source.open_store()
-    names = store.manifests.list_all(SNAPSHOTS, require_quorum=True)
+    # The zones' record of a bucket costs no request, and still has a snapshot whose manifest the bucket has lost.
+    names = store.record.list_names(SNAPSHOTS)
+    if store.record.read_summary() is None or dropped or not names.issuperset(known):
+        names |= store.manifests.list_all(SNAPSHOTS, require_quorum=True)
     for name in names.intersection(dropped):
         store.delete_snapshot(name)
     names = {name for name in names.difference(dropped) if not name.startswith(SNAPSHOT_PREFIX)}
-    new = (store.manifests.read(SNAPSHOTS, name) for name in sorted(names.difference(known))[:MAX_ADOPTED])
+    unknown = sorted(names.difference(known))[:MAX_ADOPTED]
+    new = (store.record.read(SNAPSHOTS, name) or store.manifests.read(SNAPSHOTS, name) for name in unknown)
     return names, list(filter(None, new))
 
 

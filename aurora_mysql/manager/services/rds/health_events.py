@@ -17,6 +17,8 @@ SERVICE = Service("rds")
 
 #: A failover, a restart or a new copy takes less time than this.
 REPORT_AFTER_S = 60.0
+#: A lag, or the text of the last failed request, changes while the problem stays the same.
+_VARYING = re.compile(r"(?<= )\d+ s\b.*|(?<=can't be checked):.*")
 
 
 class HealthReporter:
@@ -28,8 +30,7 @@ class HealthReporter:
         self._since_s: dict[str, dict[str, float]] = {}
 
     async def report(self, cluster: ClusterRef, problems: list[str], now_s: float) -> None:
-        # Figures, such as a lag, change while the problem stays the same.
-        texts = {re.sub(r"(?<= )\d+ s\b.*", "", problem): problem for problem in problems}
+        texts = {_VARYING.sub("", problem): problem for problem in problems}
         earlier = self._since_s.pop(cluster.resource_id, {})
         since_s = {key: earlier.get(key, now_s) for key in texts}
         if since_s:

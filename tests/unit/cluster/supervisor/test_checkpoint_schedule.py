@@ -62,3 +62,19 @@ def test_large_checkpoint_waits_a_while_for_an_instance_that_restarts(tmp_path):
         return calls
 
     assert asyncio.run(main()) == [False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("writer", "count"),
+    [({}, 24), ({"has_bucket": True}, 2), ({"has_bucket": True, "upload_wanted": True}, 24)],
+)
+def test_idle_cluster_with_a_bucket_takes_a_checkpoint_an_hour(tmp_path, writer, count):
+    async def main():
+        supervisor = create_supervisor(tmp_path, {"visible_lsn": 7, **writer}, {})
+        schedule, began_s = CheckpointSchedule(supervisor), time.monotonic()
+        for step in range(1, 25):
+            schedule.start_if_due(began_s + 301 * step, None)
+            await asyncio.sleep(0)
+        return [call.args[0] for call in supervisor.members["writer"].control.call.call_args_list].count("collect")
+
+    assert asyncio.run(main()) == count

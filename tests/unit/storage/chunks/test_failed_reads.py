@@ -1,15 +1,24 @@
-"""Test that the scrubber takes no failed read for damage, and never deletes the last replica of a chunk."""
+"""Test that no failed read counts as damage, and that nothing deletes the last replica of a chunk."""
 
 from __future__ import annotations
 
 import errno
+import os
+import shutil
 
 import pytest
 
-from aurora_mysql.errors import ChunkUnavailableError
+from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.network.roster import ZONES
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
+from aurora_mysql.storage.checkpoints.relocation import Relocation
+from aurora_mysql.storage.checkpoints.repair import StoreRepair
+from aurora_mysql.storage.checkpoints.retention import Retention
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.store import ChunkScrubStats, ChunkStore
+from tests.support.checkpoints import publish_file
 from tests.support.faulty_bucket import FaultyBucket
 
 
@@ -71,3 +80,72 @@ def test_a_damaged_chunk_is_kept_until_it_is_stored_again():
     assert bucket.objects[key] == b"rot" and store.list_stored() == set()
     ChunkStore([bucket]).put(b"rows")
     assert bucket.objects == {key: intact}
+
+
+# -- garbage collection, moves and copies ---------------------------------------------------------------------------
+
+
+@pytest.fixture
+def store(tmp_path):
+    """Return a store in the zones with three checkpoints in its window, which have one chunk each."""
+    store = CheckpointStore(tmp_path / "volume", "c", retention=Retention(3600))
+    for lsn in (10, 20, 30):
+        publish(store, lsn)
+    return store
+
+
+def publish(store, lsn):
+    (path := store.directory.with_name("file")).write_text(f"rows until {lsn}")
+    return publish_file(store, path, lsn)
+
+
+def list_files(store):
+    return sorted(path for path in store.directory.glob("az-*/**/*") if path.is_file())
+
+
+def test_directories_that_cannot_be_listed_are_not_empty(store, monkeypatch):
+    before, scandir = list_files(store), os.scandir
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "scandir", lambda path: fail() if str(path).endswith("checkpoints") else scandir(path))
+        with pytest.raises(StorageError, match="too many open files"):
+            store.collect()
+    assert list_files(store) == before
+
+
+def test_a_damaged_manifest_and_its_chunks_stay_until_they_expire(store):
+    (chunk,) = store.all()[-1].chunks
+    manifests = list(store.directory.glob(f"az-*/checkpoints/{10:020d}.json"))
+    for path in manifests:
+        path.write_bytes(path.read_bytes()[:-1])
+    publish(store, 40)
+    assert all(path.exists() for path in manifests) and store.chunks.get(chunk) == b"rows until 10"
+    assert store.oldest_checkpoint_lsn() == 10
+    store.retention = Retention(0)
+    publish(store, 50)
+    assert not any(path.exists() for path in manifests) and chunk not in store.chunks.list_stored()
+
+
+def test_a_move_keeps_a_snapshot_that_it_cannot_read(store, monkeypatch):
+    store.keep_as_snapshot(store.all()[0], "kept")
+    for path in store.directory.glob("az-*/snapshots/*"):
+        path.write_bytes(path.read_bytes()[:-1])
+    before, bucket = list_files(store), FaultyBucket()
+    monkeypatch.setattr(ChunkBackend, "open_bucket", lambda _: bucket)
+    with pytest.raises(StorageError, match="snapshot kept"):
+        Relocation(store, ChunkBackend("s3://bucket/path"), lambda _: None).run()
+    assert list_files(store) == before
+
+
+@pytest.mark.parametrize("prefix", ["redo", "checkpoints"])
+def test_zones_are_not_replicated_while_the_one_with_the_data_fails(store, monkeypatch, prefix):
+    store.archive.put(RedoRange(2, 1, 5), b"records")
+    for zone in ZONES[1:]:
+        shutil.rmtree(store.directory / zone)
+    read = LocalBlobStore.read
+    monkeypatch.setattr(
+        LocalBlobStore,
+        "read",
+        lambda self, name: fail() if name.startswith(prefix) and str(self).endswith(ZONES[0]) else read(self, name),
+    )
+    with pytest.raises((StorageError, OSError), match="too many open files"):
+        StoreRepair(store).replicate()

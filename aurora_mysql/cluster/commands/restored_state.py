@@ -1,0 +1,46 @@
+"""Restore a state into a temporary DuckDB file, and prove that file."""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+import duckdb
+
+from aurora_mysql.backup.history import RestorePoint
+from aurora_mysql.backup.materialise import RestoredFile, materialise
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import StorageError
+from aurora_mysql.util.redaction import redact
+from replicas.proof import prove_file
+
+_MEMORY_BYTES = 1 << 30
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedState:
+    """A state that was restored and read in full."""
+
+    lsn: int
+    time_us: int
+    tables: int
+    rows: int
+
+
+def verify_state(point: RestorePoint, directory: Path, root: RootKey | None) -> VerifiedState:
+    """Restore `point` into a file in the empty `directory`, and read every table. Raises StorageError."""
+    path = directory / "restored.duckdb"
+    try:
+        materialise(point, path, threads=os.cpu_count() or 1, memory_bytes=_MEMORY_BYTES, root=root)
+        if not point.lsn:
+            raise StorageError("the bucket has no commit")
+        prove_file(path, root, point.lsn, 0)
+        restored = RestoredFile(path, root)
+        try:
+            counts = [restored.count_rows(table) for table in restored.catalog().tables.values()]
+        finally:
+            restored.close()
+    except duckdb.Error as error:
+        raise StorageError(f"the restored file can't be read: {error if root is None else redact(error)}") from error
+    return VerifiedState(point.lsn, point.time_us, len(counts), sum(counts))

@@ -1,0 +1,71 @@
+"""Open the states of a cluster that is known only by its bucket."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+
+from aurora_mysql.backup.history import RestorePoint, find_in_bucket
+from aurora_mysql.cluster.state.api_snapshots import resolve_stored_name
+from aurora_mysql.cluster.state.recovery_file import RecoveryFile
+from aurora_mysql.encryption.keyring import Keyring, unlock
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+
+
+@dataclass(frozen=True, slots=True)
+class OpenState:
+    """A state of the bucket, the store that decrypts it, and its key unless it is unencrypted."""
+
+    point: RestorePoint
+    store: CheckpointStore
+    keyring: Keyring | None
+    root: RootKey | None
+
+
+class BucketSource:
+    """Reads the bucket's settings. Lock files go below `directory`, and `moved_key` is tried besides the stored keys.
+
+    Attributes:
+        store: lists the checkpoints and snapshots, without a key.
+        has_archive: False for the bucket of a release that wrote only checkpoints and snapshots.
+
+    Raises:
+        AuroraError: the bucket can't be read or has no backups, or the key of its settings is unavailable.
+    """
+
+    def __init__(self, backend: ChunkBackend, directory: Path, moved_key: str) -> None:
+        self._backend, self._volume_dir, self._moved_key = backend, directory / "volume", moved_key
+        bucket = backend.open_bucket()
+        try:
+            file = RecoveryFile.try_read(bucket)
+            owner = bucket.read_owner() if file is None else file.cluster_id
+        except (OSError, ValueError) as error:
+            raise StorageError(f"{backend.url} can't be read: {error}") from error
+        if owner is None:
+            raise ConfigError(f"{backend.url} has no cluster's backups")
+        self.file, self.has_archive = file or RecoveryFile(owner), file is not None
+        self.recovered = self.file.open(moved_key)
+        self.store = CheckpointStore(self._volume_dir, owner, backend=backend)
+
+    def find_snapshot(self, text: str) -> Checkpoint:
+        """Return the snapshot with this name, or with this identifier of the API. Raises StorageError."""
+        snapshots = {snapshot.name: snapshot for snapshot in self.store.snapshots()}
+        if (name := resolve_stored_name(text, snapshots)) not in snapshots:
+            raise StorageError(f"there is no snapshot {text!r}; the bucket has {', '.join(snapshots) or 'none'}")
+        return snapshots[name]
+
+    def open(self, snapshot_name: str | None, until_us: int | None) -> OpenState:
+        """Return the named snapshot, or else the state at `until_us` (None for the last commit). Raises AuroraError."""
+        file, snapshot = self.file, None if snapshot_name is None else self.find_snapshot(snapshot_name)
+        root_id = snapshot.root if snapshot else file.root_key_id or next((one.root for one in self.store.all()), "")
+        keyring = file.find_keyring(root_id) if root_id else None
+        root = None if keyring is None else unlock([keyring], also=self._moved_key)
+        store = CheckpointStore(self._volume_dir, file.cluster_id, backend=self._backend, root=root)
+        if snapshot is None:
+            return OpenState(find_in_bucket(store, until_us, has_archive=self.has_archive), store, keyring, root)
+        if not store.chunks.list_stored().issuperset(snapshot.all_chunks):
+            raise StorageError(f"the bucket has lost chunks of the snapshot {snapshot.name}")
+        return OpenState(RestorePoint(store, lambda *_: (), snapshot, snapshot.lsn, None), store, keyring, root)

@@ -1,0 +1,175 @@
+"""The zones' record of a cluster's bucket: copies of its manifests, and the result of its last check.
+
+The record tells a lost manifest from a deleted one, and answers status requests without a request to the bucket. It
+is unused until the writer's first check (backup/bucket_monitor.py) has stored a summary.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import time
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, fields
+from typing import Any, TypeVar
+
+from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.checkpoints.location import ChunkLocation
+from aurora_mysql.storage.checkpoints.manifests import Manifests, manifest_name
+from aurora_mysql.storage.checkpoints.shortening import Shortening
+from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
+from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
+
+log = logging.getLogger(__name__)
+
+_T = TypeVar("_T")
+
+#: The storage service of the previous release accepts this directory too.
+_DIRECTORY = "location"
+_SUMMARY_KEY, _SCRUB_KEY = f"{_DIRECTORY}/summary.json", f"{_DIRECTORY}/scrub.json"
+
+
+@dataclass(frozen=True, slots=True)
+class BucketSummary:
+    """What the last check has found. The field names are stored.
+
+    Attributes:
+        first_commit_us: the time of the cluster's first commit, while the redo since then is retained; otherwise 0.
+        incomplete_lsns: the checkpoints that lack a chunk.
+        conflict: why nothing may be published or deleted; empty unless the bucket has foreign objects.
+        problems: the texts for the cluster's health.
+    """
+
+    first_commit_us: int = 0
+    shortening: Shortening | None = None
+    incomplete_lsns: tuple[int, ...] = ()
+    conflict: str = ""
+    problems: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ScrubPosition:
+    """When the last download of the whole backup ended, and the object after which the current one continues."""
+
+    ended_us: int
+    after: str = ""
+
+
+class BucketRecord:
+    """The record of one volume. Methods block, and tolerate the failure of one zone."""
+
+    def __init__(self, location: ChunkLocation) -> None:
+        self._location = location
+
+    def read_summary(self) -> BucketSummary | None:
+        """Return the summary, or None if the cluster has no bucket or has not checked it yet."""
+        if (values := self._read_document(_SUMMARY_KEY, BucketSummary)) is None:
+            return None
+        shortening = values.pop("shortening", None)
+        lists: dict[str, Any] = {name: tuple(value) for name, value in values.items() if isinstance(value, list)}
+        return BucketSummary(**(values | lists), shortening=shortening and Shortening(**shortening))
+
+    def write_summary(self, summary: BucketSummary) -> None:
+        """Store the summary. Raises StorageError."""
+        self._write_document(_SUMMARY_KEY, asdict(summary))
+
+    def read_scrub_position(self) -> ScrubPosition | None:
+        values = self._read_document(_SCRUB_KEY, ScrubPosition)
+        return None if values is None else ScrubPosition(**values)
+
+    def write_scrub_position(self, position: ScrubPosition) -> None:
+        """Store the position. Raises StorageError."""
+        self._write_document(_SCRUB_KEY, asdict(position))
+
+    def count_copies(self, kind: str) -> tuple[Counter[str], int]:
+        """Return how many zones have each manifest, and how many have answered. Raises StorageError if too few do."""
+        if not self._location.is_bucket:
+            return Counter(), 0
+        listings = self._require_quorum(lambda zone: list(zone.list_names(f"{_DIRECTORY}/{kind}")))
+        return Counter(manifest_name(key) for keys in listings for key in keys if key.endswith(".json")), len(listings)
+
+    def list_names(self, kind: str) -> set[str]:
+        """Return the names of the manifests that any zone has. Raises StorageError."""
+        return set(self.count_copies(kind)[0])
+
+    def has(self, kind: str, name: str) -> bool:
+        return any(self._ask_zones(lambda zone: zone.has(_to_key(kind, name))))
+
+    def read(self, kind: str, name: str) -> Checkpoint | None:
+        """Return the newest copy of a manifest, or None if no zone has an intact one."""
+        key = _to_key(kind, name)
+        copies = (try_decode_manifest(data, key) for data in set(self._read_copies(key)))
+        return max(filter(None, copies), key=lambda state: (state.created_us, state.proved), default=None)
+
+    def read_all(self, kind: str) -> dict[str, Checkpoint]:
+        """Return the intact manifests by name. Raises StorageError."""
+        return {name: state for name in self.list_names(kind) if (state := self.read(kind, name)) is not None}
+
+    def add(self, kind: str, name: str, state: Checkpoint) -> None:
+        """Copy a manifest that the bucket has. The next check repeats this for a zone that fails."""
+        document = encode_manifest(state)
+        self._ask_zones(lambda zone: zone.write(_to_key(kind, name), document))
+
+    def remove(self, kind: str, name: str) -> None:
+        """Remove the copies of a manifest. Raises StorageError if so many remain that it would be uploaded again."""
+        self._require_quorum(lambda zone: zone.remove(_to_key(kind, name)))
+
+    def _read_document(self, key: str, kind: type) -> dict[str, Any] | None:
+        """Return the fields of the dataclass `kind` from the newest intact copy."""
+        documents = []
+        for data in self._read_copies(key):
+            try:
+                document = json.loads(data)
+                documents.append((int(document["written_us"]), dict(document["values"])))
+            except (ValueError, KeyError, TypeError) as error:
+                log.warning("a copy of %s is damaged: %r", key, error)
+        if not documents:
+            return None
+        _, values = max(documents, key=lambda document: document[0])
+        return {one.name: values[one.name] for one in fields(kind) if one.name in values}
+
+    def _read_copies(self, key: str) -> list[bytes]:
+        return list(filter(None, self._ask_zones(lambda zone: zone.read(key)))) if self._location.is_bucket else []
+
+    def _write_document(self, key: str, values: dict[str, Any]) -> None:
+        data = json.dumps({"written_us": time.time_ns() // 1000, "values": values}).encode()
+        self._require_quorum(lambda zone: zone.write(key, data))
+
+    def _require_quorum(self, request: Callable[[BlobStore], _T]) -> list[_T]:
+        if len(answers := self._ask_zones(request)) < write_quorum(self._location.zones):
+            raise StorageError(f"only {len(answers)} zones can keep the record of the bucket")
+        return answers
+
+    def _ask_zones(self, request: Callable[[BlobStore], _T]) -> list[_T]:
+        answers = []
+        for zone in self._location.zones:
+            try:
+                answers.append(request(zone))
+            except (OSError, StorageError) as error:
+                log.debug("the record of the bucket is unavailable in %s: %s", zone, error)
+        return answers
+
+
+class RecordedManifests(Manifests):
+    """Manifests whose changes also update the bucket's record, if there is one."""
+
+    def __init__(self, location: ChunkLocation, record: BucketRecord) -> None:
+        super().__init__(location)
+        self._record = record
+
+    def write(self, kind: str, name: str, checkpoint: Checkpoint) -> None:
+        super().write(kind, name, checkpoint)
+        if self._record.read_summary() is not None:
+            self._record.add(kind, name, checkpoint)
+
+    def drop(self, kind: str, should_drop: Callable[[str], bool]) -> None:
+        # The record changes first, because the writer would take the manifest for lost and upload it again.
+        for name in self._record.list_names(kind):
+            if should_drop(f"{kind}/{name}.json"):
+                self._record.remove(kind, name)
+        super().drop(kind, should_drop)
+
+
+def _to_key(kind: str, name: str) -> str:
+    return f"{_DIRECTORY}/{kind}/{name}.json"
