@@ -149,15 +149,19 @@ class ObjectStore:
             raise self._to_os_error("removing", name, error) from error
 
     def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
+        return (name for name, _ in self.list_sizes(prefix, after))
+
+    def list_sizes(self, prefix: str, after: str = "") -> Iterator[tuple[str, int]]:
+        """List the names under ``prefix/`` that follow `after`, each with its object's size in bytes."""
         skip, previous = len(self._path) + 1 if self._path else 0, after
         try:
             for batch in self._obstore.list(self._store, self._key(prefix), offset=self._key(after) if after else None):
-                for name in (entry["path"][skip:] for entry in batch):
+                for name, size_bytes in ((entry["path"][skip:], entry["size"]) for entry in batch):
                     # The archive's readers depend on the order, which S3's directory buckets don't keep.
                     if prefix == ARCHIVE_PREFIX and name <= previous:
                         raise OSError(errno.ENOTSUP, f"{self._url} doesn't list objects in order")
                     previous = name
-                    yield name
+                    yield name, size_bytes
         except self._errors.BaseError as error:
             raise self._to_os_error("listing", prefix, error) from error
 
