@@ -7,7 +7,6 @@ import errno
 import logging
 import os
 import socket
-import ssl
 from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import Any
@@ -20,6 +19,7 @@ from aurora_mysql.errors import ConfigError
 from aurora_mysql.manager.api.endpoint import MAX_BODY_BYTES, ApiEndpoint
 from aurora_mysql.manager.console import routes as console
 from aurora_mysql.manager.core.administrator import create_account
+from aurora_mysql.manager.core.certificate import ManagerCertificate
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.replication.coordinator import Coordinator
@@ -36,7 +36,7 @@ _SHUTDOWN_TIMEOUT_S = 1.0
 
 async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str], None]) -> None:
     """Serve until `stop` is set. `on_ready` receives the URL. Raises ConfigError if the address can't be used."""
-    tls = _create_tls_context(manager)
+    tls = manager.get_component(ManagerCertificate).context
     listener = _bind(manager)
     port = manager.get_component(OwnUrl).port = listener.getsockname()[1]
     coordinator = Coordinator(manager, partial(_lead, manager))
@@ -107,18 +107,6 @@ async def _keep_running(work: Callable[[], Coroutine[Any, Any, None]]) -> None:
             await asyncio.sleep(_RESTART_DELAY_S)
         else:
             return
-
-
-def _create_tls_context(manager: Manager) -> ssl.SSLContext | None:
-    config = manager.config
-    if not config.manager_tls_cert:
-        return None
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    try:
-        context.load_cert_chain(config.manager_tls_cert, config.manager_tls_key)
-    except OSError as error:
-        raise ConfigError(f"[manager] tls_cert and tls_key can't be used: {error}") from None
-    return context
 
 
 def _list_home_ports(manager: Manager) -> set[int]:

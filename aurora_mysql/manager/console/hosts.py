@@ -5,20 +5,8 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Collection
-from pathlib import Path
-
-from cryptography import x509
 
 _HOST = re.compile(r"(?:\[(?P<ipv6>[0-9a-f:.]+)\]|(?P<name>[a-z0-9._-]+))(?::(?P<port>[0-9]{1,5}))?")
-
-
-def read_certificate_names(path: str) -> frozenset[str]:
-    """Return the DNS names of the first certificate in a PEM file. There are none if `path` is empty."""
-    if not path:
-        return frozenset()
-    extensions = x509.load_pem_x509_certificates(Path(path).read_bytes())[0].extensions
-    lists = (item.value for item in extensions if isinstance(item.value, x509.SubjectAlternativeName))
-    return frozenset(name.lower() for names in lists for name in names.get_values_for_type(x509.DNSName))
 
 
 def is_own_host(header: str, certificate_names: Collection[str], *, has_tls: bool) -> bool:

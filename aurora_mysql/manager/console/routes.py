@@ -16,11 +16,12 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.iam.request_context import Origin
 from aurora_mysql.manager.console.access import UserAccess
 from aurora_mysql.manager.console.commands import COMMANDS, Question
-from aurora_mysql.manager.console.hosts import is_own_host, read_certificate_names
+from aurora_mysql.manager.console.hosts import is_own_host
 from aurora_mysql.manager.console.logins import Login, Logins, generate_token, is_same_secret
 from aurora_mysql.manager.console.notifications import load_notifications
 from aurora_mysql.manager.console.pages import CLUSTER_PAGES, load_clusters
 from aurora_mysql.manager.console.rendering import render
+from aurora_mysql.manager.core.certificate import ManagerCertificate
 from aurora_mysql.manager.core.context import Manager, Params
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 
@@ -61,7 +62,7 @@ class Console:
         self._manager = manager
         self._logins = Logins()
         self._running = 0
-        self._certificate_names = read_certificate_names(manager.config.manager_tls_cert)
+        self._certificate = manager.get_component(ManagerCertificate)
         files = (Path(__file__).parent / "static").iterdir()
         self._static = {path.name: path.read_bytes() for path in files if path.suffix in _STATIC_TYPES}
         manager.store.listeners.insert(0, self._end_revoked_logins)
@@ -84,7 +85,7 @@ class Console:
     def _guard(self, handler: Handler) -> Handler:
         async def handle(request: web.Request) -> web.Response:
             host = request.headers.get("Host", "")
-            if not is_own_host(host, self._certificate_names, has_tls=request.secure):
+            if not is_own_host(host, self._certificate.dns_names, has_tls=request.secure):
                 text = "Open the console by the manager's IP address, or by a name in its TLS certificate."
                 response = web.Response(status=421, text=text)
             elif self._running >= MAX_RUNNING_REQUESTS:

@@ -205,5 +205,6 @@ def test_https_needs_a_trusted_certificate_and_logs_no_secret(api, tmp_path, cap
 )
 def test_links_have_a_host_that_the_subscriber_can_reach_and_verify(api, webhook, tmp_path, host, names, expected):
     certificate = write_certificate(tmp_path / "own.pem", *names) if names else ""
-    configure(api, manager_host=host, manager_tls_cert=certificate, manager_port=webhook.port)
+    files = {"manager_tls_cert": certificate, "manager_tls_key": certificate}
+    configure(api, manager_host=host, manager_port=webhook.port, **files)
     assert OwnUrl(api.manager).choose("127.0.0.1") == f"{expected}:{webhook.port}"

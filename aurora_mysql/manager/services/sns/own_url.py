@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import ipaddress
 import socket
-from pathlib import Path
-
-from cryptography import x509
 
 from aurora_mysql.cluster.state.config import connect_address
+from aurora_mysql.manager.core.certificate import ManagerCertificate
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.util.addresses import format_endpoint
 
@@ -18,13 +16,8 @@ class OwnUrl:
 
     def __init__(self, manager: Manager) -> None:
         self.port = manager.config.manager_port
-        self._host, path = manager.config.manager_host, manager.config.manager_tls_cert
-        self._scheme = "https" if path else "http"
-        extensions = x509.load_pem_x509_certificates(Path(path).read_bytes())[0].extensions if path else ()
-        lists = [item.value for item in extensions if isinstance(item.value, x509.SubjectAlternativeName)]
-        self._addresses = {address for names in lists for address in names.get_values_for_type(x509.IPAddress)}
-        dns_names = (name for names in lists for name in names.get_values_for_type(x509.DNSName))
-        self._names = [name for name in dns_names if "*" not in name]
+        self._host, self._certificate = manager.config.manager_host, manager.get_component(ManagerCertificate)
+        self._scheme = "https" if manager.config.manager_tls_cert else "http"
 
     def choose(self, subscriber_address: str) -> str:
         """Return the URL with the address that faces the subscriber, or with a name if the certificate needs one.
@@ -34,8 +27,9 @@ class OwnUrl:
         """
         host = self._find_facing_address(subscriber_address)
         address = ipaddress.ip_address(host)
-        if address not in self._addresses:
-            host = next((name for name in self._names if name != "localhost" or address.is_loopback), host)
+        if address not in self._certificate.addresses:
+            names = (name for name in self._certificate.dns_names if "*" not in name)
+            host = next((name for name in names if name != "localhost" or address.is_loopback), host)
         return f"{self._scheme}://{format_endpoint(host, self.port)}"
 
     def _find_facing_address(self, subscriber_address: str) -> str:
