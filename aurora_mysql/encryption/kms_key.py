@@ -10,6 +10,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 from aurora_mysql.errors import ConfigError, KeyUnavailableError, KeyUnreachableError
+from aurora_mysql.util.aws_environment import choose_ca_bundle, explain_missing_credentials
 
 _TIMEOUT_S = 5
 _CONTEXT = "aurora-mysql:root-key"
@@ -65,7 +66,7 @@ class KmsKey:
 
     def _call(self, operation: str, **arguments: Any) -> Any:
         client = self._client()
-        from botocore.exceptions import BotoCoreError, ClientError  # noqa: PLC0415
+        from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError  # noqa: PLC0415
 
         try:
             return getattr(client, operation)(**arguments)
@@ -76,6 +77,11 @@ class KmsKey:
             if response.get("Code") in _TRANSIENT_ERRORS or status >= 500:
                 raise KeyUnreachableError(text) from None
             raise KeyUnavailableError(text) from None
+        except NoCredentialsError as error:
+            with self._lock:
+                self._cached_client = None  # only a new session looks for credentials again
+            reason = explain_missing_credentials()
+            raise KeyUnreachableError(f"KMS key {self._key_id}: {error}{': ' if reason else ''}{reason}") from None
         except BotoCoreError as error:
             raise KeyUnreachableError(f"KMS key {self._key_id}: {error}") from None
 
@@ -98,6 +104,7 @@ class KmsKey:
                         "kms",
                         region_name=self._region or None,
                         endpoint_url=self._endpoint or None,
+                        verify=choose_ca_bundle(),
                         config=config,
                     )
                 except (BotoCoreError, ValueError) as error:

@@ -19,6 +19,7 @@ from aurora_mysql.errors import AuroraError
 from aurora_mysql.query_logs.batches import Event, group_into_batches, split_into_events
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.reader import Position, try_read_block
+from aurora_mysql.util.aws_environment import choose_ca_bundle
 
 log = logging.getLogger(__name__)
 
@@ -75,7 +76,11 @@ class CloudWatchClient:
             if self._client is None:
                 config = Config(connect_timeout=_TIMEOUT_S, read_timeout=_TIMEOUT_S, retries={"total_max_attempts": 1})
                 self._client = boto3.session.Session().client(
-                    "logs", region_name=self._region or None, endpoint_url=self._endpoint or None, config=config
+                    "logs",
+                    region_name=self._region or None,
+                    endpoint_url=self._endpoint or None,
+                    verify=choose_ca_bundle(),
+                    config=config,
                 )
             return getattr(self._client, operation)(**arguments)
         except ClientError as error:

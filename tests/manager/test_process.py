@@ -46,7 +46,7 @@ def test_env_warns_of_an_aws_cli_that_would_call_aws(manager, tmp_path, monkeypa
     (tmp_path / "aws").chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path))
     done = manager.cli("env")
-    assert "--endpoint-url" in done.stderr and len(done.stdout.splitlines()) == 5
+    assert "--endpoint-url" in done.stderr and len(done.stdout.splitlines()) == 6
 
 
 def test_a_second_manager_is_refused(manager):

@@ -17,6 +17,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import MANAGER_MODULE, ManagerDir
 from aurora_mysql.errors import ConfigError
+from aurora_mysql.util.aws_environment import RECORD_VARIABLE, format_record
 from aurora_mysql.util.private_files import check_owner
 
 _VERSION_TIMEOUT_S = 10.0
@@ -105,6 +106,7 @@ class ManagerCommands:
             "AWS_DEFAULT_REGION": address["region"],
             "AWS_REGION": address["region"],
         }
+        variables[RECORD_VARIABLE] = format_record(variables, os.environ)
         print("\n".join(f"export {name}={shlex.quote(value)}" for name, value in variables.items()))
         # Only if needed, because programs parse the output as a list of `export` commands.
         if conflicting := [name for name in _CONFLICTING_VARIABLES if name in os.environ]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import subprocess
+from pathlib import Path
 from types import SimpleNamespace
+from unittest import mock
 
 import pytest
 
@@ -14,12 +16,15 @@ from aurora_mysql.cluster.instance.parameters import GroupParameters
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.encryption.kms_key import KmsKey
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.logs.records import list_groups
 from aurora_mysql.manager.services.parameter_groups.delivery import derive_settings
 from aurora_mysql.manager.services.rds.keys import resolve_key
 from aurora_mysql.query_logs import service
 from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.util.aws_environment import RECORD_VARIABLE, undo_exports
+from tests.support.certificate_files import write_certificate
 from tests.support.local_api import NEW_CLUSTER, NEW_INSTANCE, open_api
 from tests.support.local_server import run_local_server
 
@@ -69,6 +74,30 @@ def test_env_replaces_the_settings_of_another_account(run_env, monkeypatch, name
     monkeypatch.setenv("AWS_REGION", "ap-south-1")
     script = f'{run_env().out}echo "${{{name}-unset}} $AWS_REGION"'
     assert subprocess.check_output(["/bin/sh", "-c", script], text=True) == "unset us-east-1\n"
+
+
+@pytest.mark.parametrize("earlier", [{}, {"AWS_ENDPOINT_URL": "http://127.0.0.1:9/a,b", "AWS_REGION": "eu-west-1"}])
+def test_our_own_clients_get_the_environment_from_before_env(run_env, earlier):
+    others = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    with mock.patch.dict(os.environ, others | earlier, clear=True):
+        for _ in range(2):
+            os.environ.update(line.removeprefix("export ").split("=", 1) for line in run_env().out.splitlines())
+            undo_exports(os.environ)
+            assert {name: value for name, value in os.environ.items() if name.startswith("AWS_")} == earlier
+        own = {"AWS_ACCESS_KEY_ID": "own", "AWS_SECRET_ACCESS_KEY": "own", "AWS_ENDPOINT_URL": "http://127.0.0.1:8"}
+        os.environ.update(own)
+        undo_exports(os.environ)
+        assert own.items() <= os.environ.items()
+
+
+def test_the_certificate_of_the_manager_does_not_replace_the_authorities_of_kms(tmp_path, monkeypatch):
+    certificate = write_certificate(tmp_path / "manager", "127.0.0.1")[0]
+    for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", RECORD_VARIABLE):
+        monkeypatch.setenv(name, "test")
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(certificate))
+    client = KmsKey("alias/db", region="us-east-1", endpoint="https://127.0.0.1:9")._client()
+    trusted = Path(client._endpoint.http_session._verify).read_text()
+    assert certificate.read_text() in trusted and trusted.count("BEGIN CERTIFICATE") > 10
 
 
 @pytest.mark.parametrize(
