@@ -47,6 +47,7 @@ class BucketAccess:
         locations: the URIs of the buckets and folders that statements may use.
         backup_url: the cluster's chunk store. Its whole bucket is refused, since clones may have their chunks there.
         access_key_id, secret_key_file: the credentials; without them, they come from the environment.
+        ca: a PEM file with certificates to trust beside the system's.
     """
 
     locations: tuple[str, ...] = ()
@@ -56,6 +57,7 @@ class BucketAccess:
     access_key_id: str = ""
     secret_key_file: str = field(default="", repr=False)
     backup_url: str = ""
+    ca: str = ""
 
     def allows(self, name: ObjectName) -> bool:
         """Return True if statements may use the object `name`, and all objects whose keys begin like it."""

@@ -2,28 +2,47 @@
 
 from __future__ import annotations
 
-import errno
-from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+import asyncio
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
 from aurora_mysql.storage.buckets.access import BucketAccess
-from aurora_mysql.storage.chunks.object_store import first_line, open_bucket
+from aurora_mysql.storage.object_client.client import BucketClient
+from aurora_mysql.storage.object_client.credentials import decode_text
+from aurora_mysql.storage.object_client.exact_listing import StoredObject
+from aurora_mysql.storage.object_client.failures import BucketError
 
 #: The size of a ranged read and of a piece of an upload. S3 takes 10,000 pieces of at least 5 MiB.
 TRANSFER_BYTES = 8 << 20
 _UPLOADS_IN_FLIGHT = 2
+#: An upload reads no more than this before it learns the result of its first piece.
+_REPLAY_BYTES = (_UPLOADS_IN_FLIGHT + 2) * TRANSFER_BYTES
 
 
-@dataclass(frozen=True, slots=True)
-class StoredObject:
-    """One version of an object."""
+class _ReplayableStream:
+    """The blocks of an upload, which can be read again until `_REPLAY_BYTES` of them have been read."""
 
-    key: str
-    size_bytes: int
-    etag: str | None
+    def __init__(self, source: AsyncIterator[bytes]) -> None:
+        self._source = source
+        self._kept: list[bytes] = []
+        self._read_bytes = 0
+        self.can_replay = True
+
+    async def read(self) -> AsyncIterator[bytes]:
+        for block in self._kept:
+            yield block
+        try:
+            async for block in self._source:
+                if self._read_bytes > _REPLAY_BYTES:
+                    self._kept, self.can_replay = [], False
+                else:
+                    self._kept.append(block)
+                    self._read_bytes += len(block)
+                yield block
+        except Exception:
+            self.can_replay = False  # the source would now just end, and the upload would store its beginning
+            raise
 
 
 class Bucket:
@@ -35,33 +54,54 @@ class Bucket:
     def __init__(self, access: BucketAccess, name: str) -> None:
         settings = {"endpoint": access.endpoint, "region": access.region}
         if access.access_key_id:
-            secret = Path(access.secret_key_file).read_text().strip()
+            secret = decode_text(Path(access.secret_key_file).read_bytes()).strip()
             settings |= {"access_key_id": access.access_key_id, "secret_access_key": secret}
-        self._obstore, self._store = open_bucket(f"s3://{name}", settings, allow_http=access.allow_http)
-
-    @contextmanager
-    def _as_os_error(self) -> Iterator[None]:
-        try:
-            yield
-        except (self._obstore.exceptions.BaseError, ValueError) as error:
-            raise OSError(errno.EIO, first_line(error)) from error
+        self._url = f"s3://{name}"
+        self._client = BucketClient(self._url, settings, allow_http=access.allow_http, ca=access.ca)
+        self._obstore = self._client.obstore
 
     async def find(self, key: str) -> StoredObject | None:
-        """Return the object, or None if it does not exist."""
+        """Return the object, or None if it does not exist in a bucket that does."""
+        # The response to HEAD has no body, so only a GET can tell whether the object or the bucket is missing.
+        action = f"looking for {self._url}/{key}"
         try:
-            with self._as_os_error():
-                return _describe(await self._obstore.head_async(self._store, key))
-        except FileNotFoundError:
-            return None
+            with self._client.request(action) as store:
+                return _describe(await self._obstore.head_async(store, key))
+        except BucketError as error:
+            if not error.is_missing_object:
+                raise
+        try:
+            with self._client.request(action) as store:
+                return _describe((await self._obstore.get_async(store, key)).meta)
+        except BucketError as error:
+            if not error.is_missing_object:
+                raise
+        return None
 
     async def list_objects(self, prefix: str, limit: int) -> list[StoredObject]:
-        """Return the first `limit` objects whose keys begin with `prefix`, in the order of their keys."""
+        """Return the first `limit` objects whose keys begin with `prefix`, in the order of their keys.
+
+        They may include keys such as ``a//b``, which :meth:`read` refuses.
+        """
+        action = f"listing {self._url}/{prefix}"
+        try:
+            return await self._list_folder(prefix, limit, action)
+        except BucketError as error:
+            if not error.is_invalid_key:
+                raise
+        found: list[StoredObject] = []
+        pages = self._client.list_exactly(prefix, "", action)
+        while len(found) < limit and (page := await asyncio.to_thread(next, pages, None)) is not None:
+            found += page
+        return found[:limit]
+
+    async def _list_folder(self, prefix: str, limit: int, action: str) -> list[StoredObject]:
         # obstore lists whole folders, so start just before the prefix and stop behind it.
         folder, _, name = prefix.rpartition("/")
         offset = prefix[:-1] if name[:-1].strip(".") else None
         found: list[StoredObject] = []
-        with self._as_os_error():
-            async for batch in self._obstore.list(self._store, folder or None, offset=offset, chunk_size=1000):
+        with self._client.request(action) as store:
+            async for batch in self._obstore.list(store, folder or None, offset=offset, chunk_size=1000):
                 found += [_describe(entry) for entry in batch if entry["path"].startswith(prefix)]
                 if len(found) >= limit or (batch and batch[-1]["path"][: len(prefix)] > prefix):
                     break
@@ -72,20 +112,34 @@ class Bucket:
         options: dict[str, Any] = {"range": (start, min(start + TRANSFER_BYTES, stored.size_bytes))}
         if stored.etag:
             options["if_match"] = stored.etag
-        with self._as_os_error():
-            response = await self._obstore.get_async(self._store, stored.key, options=options)
+        with self._client.request(f"reading {self._url}/{stored.key}") as store:
+            response = await self._obstore.get_async(store, stored.key, options=options)
             return bytes(await response.bytes_async())
 
     async def write(self, key: str, data: bytes | AsyncIterator[bytes]) -> None:
         """Create or replace an object. If the iterator raises, the upload is aborted and the object is unchanged."""
-        with self._as_os_error():
-            await self._obstore.put_async(
-                self._store, key, data, chunk_size=TRANSFER_BYTES, max_concurrency=_UPLOADS_IN_FLIGHT
-            )
+        source = data if isinstance(data, bytes) else _ReplayableStream(data)
+
+        async def put(has_checksums: bool) -> None:
+            content = source if isinstance(source, bytes) else source.read()
+            with self._client.request(f"writing {self._url}/{key}", has_checksums=has_checksums) as store:
+                await self._obstore.put_async(
+                    store, key, content, chunk_size=TRANSFER_BYTES, max_concurrency=_UPLOADS_IN_FLIGHT
+                )
+
+        has_checksums = self._client.needs_checksums
+        try:
+            await put(has_checksums)
+        except BucketError as error:
+            can_replay = isinstance(source, bytes) or source.can_replay
+            if has_checksums or not can_replay or not self._client.may_need_checksums(error):
+                raise
+            await put(True)
+            self._client.keep_sending_checksums()
 
     async def remove(self, key: str) -> None:
-        with self._as_os_error():
-            await self._obstore.delete_async(self._store, key)
+        with self._client.request(f"removing {self._url}/{key}") as store:
+            await self._obstore.delete_async(store, key)
 
 
 def _describe(entry: Any) -> StoredObject:

@@ -39,6 +39,7 @@ class ChunkBackend:
         region: the bucket's region.
         allow_http: allows an endpoint without TLS.
         credentials_file: a file with lines such as ``AWS_ACCESS_KEY_ID=...``, which override the environment.
+        ca: a PEM file with certificates to trust beside the system's.
     """
 
     url: str = ""
@@ -46,6 +47,7 @@ class ChunkBackend:
     region: str = ""
     allow_http: bool = False
     credentials_file: str = field(default="", compare=False)
+    ca: str = field(default="", compare=False)
 
     def blob_stores(self, volume_dir: Path) -> Sequence[BlobStore]:
         """Return the blob stores without contacting them. Raises ConfigError if the settings are invalid."""
@@ -65,14 +67,19 @@ class ChunkBackend:
 
     def open_bucket(self) -> ObjectStore:
         """Return the object store without contacting it. Raises ConfigError if the settings are invalid."""
-        credentials = _read_credentials(Path(self.credentials_file)) if self.credentials_file else None
         return ObjectStore(
-            self.url, endpoint=self.endpoint, region=self.region, allow_http=self.allow_http, credentials=credentials
+            self.url,
+            endpoint=self.endpoint,
+            region=self.region,
+            allow_http=self.allow_http,
+            credentials_file=self.credentials_file,
+            ca=self.ca,
         )
 
     def to_dict(self) -> dict[str, Any]:
-        """Return the fields. Earlier releases reject `credentials_file`, so it appears only if it is set."""
-        return {name: value for name, value in dataclasses.asdict(self).items() if value or name != "credentials_file"}
+        """Return the fields. Earlier releases reject `credentials_file` and `ca`, so they appear only if set."""
+        fields = dataclasses.asdict(self).items()
+        return {name: value for name, value in fields if value or name not in ("credentials_file", "ca")}
 
     def to_json(self) -> str:
         return json.dumps(self.to_dict())
@@ -80,16 +87,3 @@ class ChunkBackend:
     @classmethod
     def from_json(cls, text: str) -> ChunkBackend:
         return cls(**json.loads(text))
-
-
-def _read_credentials(path: Path) -> dict[str, str]:
-    try:
-        lines = [line.strip() for line in path.read_text().splitlines()]
-    except (OSError, ValueError) as error:
-        raise ConfigError(
-            f"the credentials file {path} can't be read: {getattr(error, 'strerror', 'not text')}"
-        ) from None
-    pairs = [line.removeprefix("export ").partition("=") for line in lines if line and not line.startswith("#")]
-    if not pairs or not all(equals for _, equals, _ in pairs):
-        raise ConfigError(f"the credentials file {path} must have lines such as AWS_ACCESS_KEY_ID=...")
-    return {name.strip().lower(): value.strip().strip("\"'") for name, _, value in pairs}

@@ -8,60 +8,29 @@ from __future__ import annotations
 
 import errno
 import json
+import logging
 import secrets
 from collections.abc import Iterator, Mapping
-from datetime import timedelta
-from typing import Any
 from urllib.parse import urlsplit
 
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX, BlobStore
+from aurora_mysql.storage.object_client.client import RETRIES, BucketClient
+from aurora_mysql.storage.object_client.exact_listing import is_addressable
+from aurora_mysql.storage.object_client.failures import BucketError, build_error
+
+log = logging.getLogger(__name__)
 
 #: Concurrent requests. They wait for the network and use little CPU.
 CONCURRENCY = 8
 
-#: Limits for retrying a request after transient failures.
-RETRIES = 5
-RETRY_TIMEOUT = timedelta(seconds=30)
-
 _OWNER = "owner.json"
-#: By default obstore uses bulk delete requests, which some services lack.
-_NO_BULK_DELETE = {"disable_bulk_delete": True}
-
-
-def open_bucket(url: str, settings: Mapping[str, str], *, allow_http: bool, label: str = "bucket") -> tuple[Any, Any]:
-    """Return the obstore module and its store for the bucket of `url`. Empty `settings` are left out.
-
-    Raises:
-        ConfigError: obstore is not installed, or rejects the URL or a setting.
-    """
-    try:
-        import obstore  # noqa: PLC0415
-        from obstore import exceptions, store  # noqa: PLC0415
-    except ImportError:
-        raise ConfigError(f"{url} needs the package obstore: install aurora-mysql[objects]") from None
-    parts = urlsplit(url)
-    config: dict[str, Any] = {key: value for key, value in settings.items() if value}
-
-    def open_store(extra: dict[str, Any]) -> Any:
-        return store.from_url(
-            f"{parts.scheme}://{parts.netloc}",
-            config=(config | extra) or None,
-            client_options={"allow_http": allow_http},
-            retry_config={"max_retries": RETRIES, "retry_timeout": RETRY_TIMEOUT},
-        )
-
-    try:
-        try:
-            return obstore, open_store(_NO_BULK_DELETE if parts.scheme in ("s3", "s3a") else {})
-        except exceptions.UnknownConfigurationKeyError:
-            return obstore, open_store({})  # this obstore release lacks the setting
-    except (exceptions.BaseError, ValueError, TypeError) as error:
-        raise ConfigError(f"{label} {url}: {first_line(error)}") from None
 
 
 class ObjectStore:
     """The objects under `url`, such as ``s3://bucket/path``. obstore reads credentials from the environment.
+
+    A request that fails raises :class:`BucketError`. A missing bucket is such a failure, and not a missing object.
 
     Args:
         url: scheme, bucket and path, as obstore's ``from_url`` takes them.
@@ -69,9 +38,11 @@ class ObjectStore:
         region: the bucket's region; if empty, it comes from the environment.
         allow_http: allows an endpoint without TLS.
         credentials: obstore's settings, such as ``aws_access_key_id``, which override the environment.
+        credentials_file: a file with such settings.
+        ca: a PEM file with further certificates to trust. Both files are read again when they change.
 
     Raises:
-        ConfigError: obstore is not installed, or rejects the URL or a setting.
+        ConfigError: a file is unusable, or obstore is not installed or rejects the URL or a setting.
     """
 
     concurrency = CONCURRENCY
@@ -84,11 +55,17 @@ class ObjectStore:
         region: str = "",
         allow_http: bool = False,
         credentials: Mapping[str, str] | None = None,
+        credentials_file: str = "",
+        ca: str = "",
     ) -> None:
         parts = urlsplit(url)
         settings = {"endpoint": endpoint, "region": region, **(credentials or {})}
-        self._obstore, self._store = open_bucket(url, settings, allow_http=allow_http, label="chunk store")
+        self._client = BucketClient(
+            url, settings, allow_http=allow_http, credentials_file=credentials_file, ca=ca, label="chunk store"
+        )
+        self._obstore = self._client.obstore
         self._errors = self._obstore.exceptions
+        self._has_reported_key = False
         self._url, self._bucket = url, (parts.scheme, parts.netloc, endpoint)
         self._path = parts.path.strip("/")
 
@@ -98,82 +75,131 @@ class ObjectStore:
     def _key(self, name: str) -> str:
         return f"{self._path}/{name}" if self._path else name
 
-    def _to_os_error(self, action: str, name: str, error: Exception) -> OSError:
-        return OSError(errno.EIO, f"{action} {self._url}/{name}: {first_line(error)}")
+    def _describe(self, verb: str, name: str) -> str:
+        return f"{verb} {self._url}/{name}"
 
     def read(self, name: str) -> bytes | None:
         try:
-            return bytes(self._obstore.get(self._store, self._key(name)).bytes())
-        except FileNotFoundError:
-            return None
-        except self._errors.BaseError as error:
-            raise self._to_os_error("reading", name, error) from error
+            with self._client.request(self._describe("reading", name)) as store:
+                return bytes(self._obstore.get(store, self._key(name)).bytes())
+        except BucketError as error:
+            if error.is_missing_object:
+                return None
+            raise
 
     def has(self, name: str) -> bool:
+        action = self._describe("looking for", name)
         try:
-            self._obstore.head(self._store, self._key(name))
-        except FileNotFoundError:
-            return False
-        except self._errors.BaseError as error:
-            raise self._to_os_error("looking for", name, error) from error
+            with self._client.request(action) as store:
+                self._obstore.head(store, self._key(name))
+            return True
+        except BucketError as error:
+            if not error.is_missing_object:
+                raise
+        # The response to HEAD has no body, so only a GET can tell whether the object or the bucket is missing.
+        try:
+            with self._client.request(action) as store:
+                self._obstore.get(store, self._key(name))
+        except BucketError as error:
+            if error.status == 404 and not error.is_missing_object:
+                raise
+            return False  # any other failure leaves the first answer standing
         return True
 
     def write(self, name: str, data: bytes) -> None:
-        try:
-            # One request for any size: an interrupted multipart upload would leave parts that no listing shows.
-            self._obstore.put(self._store, self._key(name), data, use_multipart=False)
-        except self._errors.BaseError as error:
-            raise self._to_os_error("writing", name, error) from error
+        self._put(self._describe("writing", name), name, data, "overwrite")
 
     def create(self, name: str, data: bytes) -> bool:
         """Store the object durably, or return False if it exists. Of callers with distinct `data`, one succeeds."""
+        action = self._describe("creating", name)
         for _ in range(RETRIES):
             try:
-                self._obstore.put(self._store, self._key(name), data, mode="create")
+                self._put(action, name, data, "create")
                 return True
-            except self._errors.AlreadyExistsError:
-                # The object may be ours: the first attempt can have succeeded although it reported a failure.
-                # Or there is none: S3 refuses a write that overlaps with another (409), which may fail too.
-                if (existing := self.read(name)) is not None:
-                    return existing == data
-            except self._errors.BaseError as error:
-                raise self._to_os_error("creating", name, error) from error
-        raise OSError(errno.EIO, f"creating {self._url}/{name}: it keeps conflicting with other requests")
+            except BucketError as error:
+                if not isinstance(error.__cause__, self._errors.AlreadyExistsError):
+                    raise
+            # The object may be ours: the first attempt can have succeeded although it reported a failure.
+            # Or there is none: S3 refuses a write that overlaps with another (409), which may fail too.
+            if (existing := self.read(name)) is not None:
+                return existing == data
+        raise build_error("repeated conflicts with other requests", action)
+
+    def _put(self, action: str, name: str, data: bytes, mode: str) -> None:
+        def put(has_checksums: bool) -> None:
+            with self._client.request(action, has_checksums=has_checksums) as store:
+                # One request for any size: an interrupted multipart upload would leave parts that no listing shows.
+                self._obstore.put(store, self._key(name), data, mode=mode, use_multipart=False)
+
+        has_checksums = self._client.needs_checksums
+        try:
+            put(has_checksums)
+        except BucketError as error:
+            if has_checksums or not self._client.may_need_checksums(error):
+                raise
+            put(True)
+            self._client.keep_sending_checksums()
 
     def remove(self, name: str) -> None:
+        """Remove the object if it exists. A bucket with versions or Object Lock only hides it, and keeps its bytes."""
         try:
-            self._obstore.delete(self._store, self._key(name))
-        except FileNotFoundError:
-            return
-        except self._errors.BaseError as error:
-            raise self._to_os_error("removing", name, error) from error
+            with self._client.request(self._describe("removing", name)) as store:
+                self._obstore.delete(store, self._key(name))
+        except BucketError as error:
+            if not error.is_missing_object:
+                raise
 
     def list_names(self, prefix: str, after: str = "") -> Iterator[str]:
         return (name for name, _ in self.list_sizes(prefix, after))
 
     def list_sizes(self, prefix: str, after: str = "") -> Iterator[tuple[str, int]]:
-        """List the names under ``prefix/`` that follow `after`, each with its object's size in bytes."""
-        skip, previous = len(self._path) + 1 if self._path else 0, after
+        """List the names under ``prefix/`` that follow `after`, each with its object's size in bytes.
+
+        Keys that no method here could address, such as ``a//b``, belong to someone else and are left out.
+        """
+        action, previous = self._describe("listing", prefix), after
+        folder, skip = self._key(f"{prefix}/" if prefix else ""), len(self._key(""))
+        for key, size_bytes in self._list_keys(folder, self._key(after) if after else "", action):
+            name = key[skip:]
+            if name > previous:
+                previous = name
+            elif prefix == ARCHIVE_PREFIX:
+                if not size_bytes:
+                    continue  # a folder's marker, which is out of order because obstore drops its final slash
+                # The archive's readers depend on the order, which S3's directory buckets don't keep.
+                raise OSError(errno.ENOTSUP, f"{self._url} doesn't list objects in order")
+            yield name, size_bytes
+
+    def _list_keys(self, folder: str, after: str, action: str) -> Iterator[tuple[str, int]]:
         try:
-            for batch in self._obstore.list(self._store, self._key(prefix), offset=self._key(after) if after else None):
-                for name, size_bytes in ((entry["path"][skip:], entry["size"]) for entry in batch):
-                    # The archive's readers depend on the order, which S3's directory buckets don't keep.
-                    if prefix == ARCHIVE_PREFIX and name <= previous:
-                        raise OSError(errno.ENOTSUP, f"{self._url} doesn't list objects in order")
-                    previous = name
-                    yield name, size_bytes
-        except self._errors.BaseError as error:
-            raise self._to_os_error("listing", prefix, error) from error
+            with self._client.request(action) as store:
+                for batch in self._obstore.list(store, folder.removesuffix("/"), offset=after or None):
+                    for entry in batch:
+                        if entry["path"].startswith(folder):  # unlike the folder's own marker
+                            after = max(after, entry["path"])
+                            yield entry["path"], entry["size"]
+            return
+        except BucketError as error:
+            if not (error.is_invalid_key and self._client.is_s3):
+                raise
+        for page in self._client.list_exactly(folder, after, action):
+            for stored in page:
+                if is_addressable(stored.key):
+                    yield stored.key, stored.size_bytes
+                elif stored.size_bytes and not self._has_reported_key:
+                    self._has_reported_key = True
+                    log.warning("%s has an object that no cluster has written, which is ignored: %r", self, stored.key)
 
     def share(self, other: BlobStore, name: str) -> bool:
         if not isinstance(other, ObjectStore) or other._bucket != self._bucket:
             return False
         try:
-            self._obstore.copy(self._store, other._key(name), self._key(name))
-        except FileNotFoundError:
-            return False
-        except self._errors.BaseError as error:
-            raise self._to_os_error("copying", name, error) from error
+            with self._client.request(self._describe("copying", name)) as store:
+                self._obstore.copy(store, other._key(name), self._key(name))
+        except BucketError as error:
+            if error.is_missing_object:
+                return False
+            raise
         return True
 
     def sync_shared(self, prefix: str) -> None:
@@ -187,16 +213,19 @@ class ObjectStore:
         """
         probe = f"probe-{secrets.token_hex(8)}"
         try:
+            is_created = self.create(probe, b"1")  # if this fails, a removal would only hide the cause
             try:
-                if not self.create(probe, b"1") or self.create(probe, b"2"):
+                if not is_created or self.create(probe, b"2"):
                     raise ConfigError(f"{self._url} ignores conditional writes: it can't keep a cluster's chunks")
             finally:
                 self.remove(probe)
             if self.create(_OWNER, json.dumps({"cluster_id": cluster_id}).encode()):
                 return
             owner = self.read_owner()
-        except (OSError, ValueError) as error:
-            raise ConfigError(f"chunk store {self._url} can't be used: {error}") from None
+        except ValueError as error:
+            raise ConfigError(f"the chunk store can't be used: {self._url}/{_OWNER} is damaged: {error}") from None
+        except OSError as error:
+            raise ConfigError(f"the chunk store can't be used: {error}") from None
         if owner != cluster_id:
             raise ConfigError(f"{self._url} belongs to cluster {owner}: give each cluster a path of its own")
 
@@ -204,7 +233,3 @@ class ObjectStore:
         """Return the id of the cluster that has claimed this path, or None. Raises OSError or ValueError."""
         owner: str | None = json.loads(self.read(_OWNER) or b"{}").get("cluster_id")
         return owner
-
-
-def first_line(error: Exception) -> str:
-    return str(error).strip().partition("\n")[0]

@@ -146,7 +146,7 @@ def test_conflict_without_an_object_is_repeated(monkeypatch: pytest.MonkeyPatch)
 
 def test_archive_that_is_listed_out_of_order_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     bucket = ObjectPlace("memory:///path")
-    pages = lambda _, key, offset: [[{"path": f"{key}/2"}], [{"path": f"{key}/1"}]]  # noqa: E731
+    pages = lambda _, key, offset: [[{"path": f"{key}/{name}", "size": 1}] for name in "21"]  # noqa: E731
     monkeypatch.setattr(bucket._obstore, "list", pages)
     assert list(bucket.list_names("chunks")) == ["chunks/2", "chunks/1"]
     with pytest.raises(OSError, match="in order"):

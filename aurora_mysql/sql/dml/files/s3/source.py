@@ -9,7 +9,8 @@ from dataclasses import dataclass
 
 from aurora_mysql.sql.dml.files.s3.requests import MAX_OBJECTS, S3Requests, s3_error
 from aurora_mysql.storage.buckets.access import ObjectName
-from aurora_mysql.storage.buckets.client import TRANSFER_BYTES, Bucket, StoredObject
+from aurora_mysql.storage.buckets.client import TRANSFER_BYTES, Bucket
+from aurora_mysql.storage.object_client.exact_listing import StoredObject
 
 S3_KINDS = ("FILE", "PREFIX", "MANIFEST")
 #: JSON is parsed in one call that holds the GIL.

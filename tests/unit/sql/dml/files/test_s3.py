@@ -98,6 +98,16 @@ def test_load_a_file_a_prefix_and_a_manifest(place: Place, monkeypatch: pytest.M
         assert place.run(f"LOAD DATA FROM S3 {source} INTO TABLE t") == S3_ERROR, source
 
 
+def test_an_odd_key_matters_only_to_a_load_that_includes_it(place: Place) -> None:
+    for name, text in {"odd/a1": "1\ta\n", "odd/a2": "2\tb\n", "odd/z//odd.csv": "3\tc\n", "odd/z1": "4\td\n"}.items():
+        place.put(name, text)
+    assert place.run(f"LOAD DATA FROM S3 PREFIX '{FOLDER}/odd/a' INTO TABLE t") is None
+    assert place.run(f"LOAD DATA FROM S3 PREFIX '{FOLDER}/odd/z' INTO TABLE t") == S3_ERROR
+    for _ in range(2):
+        assert place.run(f"SELECT id FROM t ORDER BY id INTO OUTFILE S3 '{FOLDER}/odd/b' OVERWRITE ON") is None
+    assert place.read_all("odd/b") == {"odd/b.part_00000": "1\n2\n"}
+
+
 def test_export_formats_parts_and_overwriting(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     place.run("INSERT INTO t VALUES (1, 'a,b'), (2, NULL)")
     query = f"SELECT *, 7 FROM t ORDER BY id INTO OUTFILE S3 '{FOLDER}/out'"

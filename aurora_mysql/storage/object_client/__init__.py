@@ -1,0 +1,1 @@
+"""The client for object stores, which backups and SQL statements share."""
