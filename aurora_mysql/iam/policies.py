@@ -58,6 +58,8 @@ class Statement:
     actions: Patterns
     resources: Patterns
     conditions: tuple[Condition, ...] = ()
+    #: The result of :func:`list_services` for the Principal of a trust policy.
+    services: tuple[str, ...] = ()
 
     @property
     def needs_context(self) -> bool:
@@ -67,8 +69,15 @@ class Statement:
         """Return True if the statement covers the request. If that is unknown, a Deny does and an Allow doesn't."""
         if not self.actions.matches(action.lower()):
             return False
-        outcomes = (condition.evaluate(context) for condition in self.conditions)
-        outcome = match_all((self.resources.matches(resource, context), *outcomes))
+        return self._test_conditions(self.resources.matches(resource, context), context)
+
+    def applies_to_service(self, action: str, service: str, context: RequestContext) -> bool:
+        """Return True if a trust policy's statement covers the request of a service, such as "rds.amazonaws.com"."""
+        is_named = not {service, "*"}.isdisjoint(self.services)
+        return bool(self.actions.matches(action.lower())) and self._test_conditions(is_named, context)
+
+    def _test_conditions(self, is_named: Outcome, context: RequestContext) -> bool:
+        outcome = match_all((is_named, *(condition.evaluate(context) for condition in self.conditions)))
         return not self.allows if outcome is None else outcome
 
 
@@ -118,6 +127,18 @@ def evaluate(
     return all(outcomes) if outcomes else None
 
 
+def list_services(principal: Any) -> tuple[str, ...]:
+    """Return the services that a Principal element names, with "*" if it names everyone."""
+    if not isinstance(principal, dict):
+        return ("*",) if principal == "*" else ()
+    return ("*",) if "*" in list_texts(principal.get("AWS")) else list_texts(principal.get("Service"))
+
+
+def list_texts(value: Any) -> tuple[str, ...]:
+    """Return the strings of an element that is a string or a list, and has not been validated."""
+    return tuple(item for item in (value if isinstance(value, list) else [value]) if isinstance(item, str))
+
+
 def _build_object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     if len(members := dict(pairs)) < len(pairs):
         raise PolicyError("an object of the policy has two members with the same name")
@@ -141,7 +162,8 @@ def _parse_statement(statement: Any, is_trust_policy: bool) -> Statement:
         conditions = parse_conditions(statement.get("Condition") or {})
     except ValueError as error:
         raise PolicyError(str(error)) from None
-    return Statement(statement["Effect"] == "Allow", actions, resources, conditions)
+    services = list_services(statement.get("Principal"))
+    return Statement(statement["Effect"] == "Allow", actions, resources, conditions, services)
 
 
 def _check_variables(statement: Statement, version: str | None) -> None:
@@ -161,7 +183,7 @@ def _parse_element(statement: dict[str, Any], name: str) -> Patterns:
 
 
 def _parse_principal(principal: Any) -> Patterns:
-    """Return the AWS principals. Other kinds, such as services, never sign a request here and so match nothing."""
+    """Return the AWS principals. Other kinds, such as services, never sign a request here."""
     if principal == "*":
         return Patterns(("*",))
     if not isinstance(principal, dict) or principal.keys() - {"AWS", "Service", "Federated", "CanonicalUser"}:

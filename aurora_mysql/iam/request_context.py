@@ -23,6 +23,11 @@ _RDS_TAG_KEYS = {
     for kind in ("cluster", "db", "cluster-pg", "pg", "subgrp", "cluster-snapshot", "snapshot", "es")
 }
 _SERVICE_TAG_KEYS = {service: f"{service}:resourcetag" for service in ("ec2", "iam", "secretsmanager")}
+#: The keys that describe the cluster or instance of an RDS action. Every other request lacks them.
+_RDS_ATTRIBUTE_KEYS = (
+    *("rds:databaseengine", "rds:databasename", "rds:storageencrypted", "rds:managemasteruserpassword"),
+    *("rds:databaseclass", "rds:publiclyaccessible", "rds:multiaz", "rds:piops", "rds:storagesize", "rds:vpc"),
+)
 
 
 class Origin(NamedTuple):
@@ -34,9 +39,12 @@ class Origin(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class RequestContext:
-    """Keys in lower case. `tags` has the keys that end with a tag's name, by their part before the slash."""
+    """Keys in lower case. `tags` has the keys that end with a tag's name, by their part before the slash.
 
-    values: Mapping[str, Values] = field(default_factory=dict)
+    A key is unknown if `values` lacks it or has None.
+    """
+
+    values: Mapping[str, Values | None] = field(default_factory=dict)
     tags: Mapping[str, Tags] = field(default_factory=dict)
 
     def __or__(self, other: RequestContext) -> RequestContext:
@@ -74,11 +82,17 @@ def describe_request(origin: Origin | None, region: str, now_s: float) -> Reques
 
 
 def describe_resource(arn: str, tags: Tags) -> RequestContext:
-    """Return the keys of a resource's tags. The keys for other kinds of resources are absent."""
+    """Return the keys of a resource's tags. The keys for other kinds of resources, and RDS's own, are absent."""
     _, _, service, _, _, kind, *_ = *arn.split(":", 6), *[""] * 5
     own = _RDS_TAG_KEYS.get(kind) if service == "rds" else _SERVICE_TAG_KEYS.get(service)
     specific = {key: tags if key == own else () for key in (*_RDS_TAG_KEYS.values(), *_SERVICE_TAG_KEYS.values())}
-    return RequestContext(tags={"aws:resourcetag": tags, **specific})
+    return RequestContext(dict.fromkeys(_RDS_ATTRIBUTE_KEYS, ()), {"aws:resourcetag": tags, **specific})
+
+
+def describe_source(arn: str) -> RequestContext:
+    """Return the keys of a request that a service makes for one of the account's resources, such as a cluster."""
+    account = (arn.split(":")[4],)
+    return RequestContext({"aws:sourcearn": (arn,), "aws:sourceaccount": account, "aws:sourceowner": account})
 
 
 def describe_request_tags(tags: Tags = (), keys: Collection[str] = ()) -> RequestContext:

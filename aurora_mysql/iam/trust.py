@@ -1,7 +1,7 @@
-"""Keep a trust policy bound to the users and roles that it was written for. This module does no I/O.
+"""Decide which services a role trusts, and keep its trust policy bound to the users and roles that it was written for.
 
 A trust policy names them by ARN, which a later user or role can have too. So the policy is rewritten when an identity
-gives up its ARN. The functions take and return its stored form.
+gives up its ARN. The functions take and return its stored form. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -9,7 +9,14 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection
 
-from aurora_mysql.iam.stored_policies import unwrap_policy, wrap_policy
+from aurora_mysql.iam.request_context import RequestContext
+from aurora_mysql.iam.stored_policies import parse_stored_policy, unwrap_policy, wrap_policy
+
+
+def trusts_service(policy: str, service: str, context: RequestContext) -> bool:
+    """Return True if a statement lets a service, such as "rds.amazonaws.com", assume the role, and none denies it."""
+    statements = parse_stored_policy(policy, is_trust_policy=True)
+    return {s.allows for s in statements if s.applies_to_service("sts:AssumeRole", service, context)} == {True}
 
 
 def rename_principal(policy: str, old_arn: str, new_arn: str) -> str:

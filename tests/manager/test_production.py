@@ -109,7 +109,9 @@ def test_only_a_subnet_group_of_the_open_vpc_opens_a_cluster_and_only_to_its_gro
 
 
 def test_a_role_gives_access_to_s3(site, objects):
-    trust = {"Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"AWS": "*"}}}
+    trust = {
+        "Statement": {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "rds.amazonaws.com"}}
+    }
     role = site.client("iam").create_role(RoleName="s3", AssumeRolePolicyDocument=json.dumps(trust))["Role"]["Arn"]
     objects._client().create_bucket(Bucket="files")
     export = "SELECT 1 INTO OUTFILE S3 's3://files/one' OVERWRITE ON"
@@ -118,7 +120,7 @@ def test_a_role_gives_access_to_s3(site, objects):
     assert site.wait_until_available("shop")["AssociatedRoles"] == [{"RoleArn": role, "Status": "ACTIVE"}]
     ask(site, site.shop, export)
     site.rds.remove_role_from_db_cluster(**SHOP, RoleArn=role)
-    with pytest.raises(pymysql.MySQLError, match="S3 is not enabled"):
+    with pytest.raises(pymysql.MySQLError, match="no active IAM role for s3Export"):
         ask(site, site.shop, export)
 
 

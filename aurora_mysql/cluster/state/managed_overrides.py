@@ -39,8 +39,12 @@ def apply_resources(config: ClusterConfig, settings: Settings, instance_id: str)
 
 
 def apply_s3_access(access: BucketAccess, settings: Settings) -> BucketAccess:
-    """Return the S3 settings for SQL statements. A cluster of the API has none until it gets a role."""
-    return access if settings is None or settings["is_allowed"] else BucketAccess()
+    """Return the S3 settings for SQL statements. A cluster of the API may only do what it has a role for."""
+    if settings is None:
+        return access
+    either = settings["is_allowed"]  # an earlier release's manager writes only this
+    may_load, may_export = (bool(settings.get(name, either)) for name in ("may_load", "may_export"))
+    return dataclasses.replace(access, may_load=may_load, may_export=may_export)
 
 
 def apply_backup_windows(config: ClusterConfig, settings: Settings) -> ClusterConfig:

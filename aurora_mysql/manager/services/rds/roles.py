@@ -1,12 +1,18 @@
-"""Associate IAM roles with a cluster. A cluster of the API may use the manager's `[s3]` while it has one."""
+"""Associate IAM roles with a cluster. A cluster of the API may use the manager's `[s3]` while it can assume one."""
 
 from __future__ import annotations
 
+import time
+
 from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS
 from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.iam.request_context import describe_request, describe_source
+from aurora_mysql.iam.trust import trusts_service
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
+from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE
@@ -14,15 +20,45 @@ from aurora_mysql.manager.services.rds.records import find_cluster
 
 MAX_ROLES = 5
 _PARAMETERS = "DBClusterIdentifier RoleArn FeatureName"
-#: Aurora MySQL's requests name no feature. Other features, such as Lambda, are only recorded.
-_S3_FEATURES = ("", "s3import", "s3export")
+_RDS = "rds.amazonaws.com"
 
 
-def _derive_access(_: Manager, cluster: ClusterRef) -> Settings:
-    features = (role.get("FeatureName", "").lower() for role in cluster.attributes["AssociatedRoles"])
-    return None if cluster.is_home else {"is_allowed": any(feature in _S3_FEATURES for feature in features)}
+def _find_problem(manager: Manager, document: Document, arn: str, cluster_arn: str) -> str | None:
+    """Return the reason why the cluster can't assume a role now, or None if it can."""
+    role = next((role for role in document["iam"].get("roles", {}).values() if role["arn"] == arn), None)
+    if role is None:
+        return f"The role {arn} does not exist."
+    context = describe_request(None, manager.region, time.time()) | describe_source(cluster_arn)
+    if not trusts_service(role["trust"], _RDS, context):
+        return f"The trust policy of {arn} does not let the service {_RDS} assume that role for {cluster_arn}."
+    return None
 
 
+def _list_roles(manager: Manager, cluster: ClusterRef) -> list[Params]:
+    """Return the cluster's roles with their current status. A role may have been deleted or changed in IAM."""
+    cluster_arn = cluster.attributes["DBClusterArn"]
+    return [
+        role | {"Status": "INVALID"} if _find_problem(manager, manager.document, role["RoleArn"], cluster_arn) else role
+        for role in cluster.attributes["AssociatedRoles"]
+    ]
+
+
+def _derive_access(manager: Manager, cluster: ClusterRef) -> Settings:
+    if cluster.is_home:
+        return None
+    active = (role for role in _list_roles(manager, cluster) if role["Status"] == "ACTIVE")
+    # Aurora MySQL's requests name no feature. Other features, such as Lambda, are only recorded.
+    features = {role.get("FeatureName", "").lower() for role in active}
+    may_load, may_export = bool(features & {"", "s3import"}), bool(features & {"", "s3export"})
+    # The instances of an earlier release read only `is_allowed`.
+    return {"is_allowed": may_load or may_export, "may_load": may_load, "may_export": may_export}
+
+
+async def _view_roles(manager: Manager, cluster: ClusterRef, description: Params) -> None:
+    description["AssociatedRoles"] = _list_roles(manager, cluster)
+
+
+hooks.CLUSTER_VIEWS.append(_view_roles)
 SERVICE = Service("rds", settings={S3_ACCESS: _derive_access})
 
 
@@ -34,8 +70,8 @@ async def add_role(call: Call) -> Params:
     async with manager.store.change() as document:
         attributes = find_cluster(manager, document, call.params["DBClusterIdentifier"])["attributes"]
         roles, name = attributes["AssociatedRoles"], attributes["DBClusterIdentifier"]
-        if all(role["arn"] != arn for role in document["iam"].get("roles", {}).values()):
-            raise InvalidParameter(f"The role {arn} does not exist.")
+        if problem := _find_problem(manager, document, arn, attributes["DBClusterArn"]):
+            raise InvalidParameter(problem)
         if any(role["RoleArn"] == arn and role.get("FeatureName") == (feature or None) for role in roles):
             raise ApiError("DBClusterRoleAlreadyExists", f"DBCluster {name} already has the role {arn}.")
         if len(roles) >= MAX_ROLES:

@@ -76,7 +76,7 @@ class S3ExportPlan:
         self.columns: list[ResultColumn] | None = None
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        target, requests = self._target, S3Requests(self._access, ctx)
+        target, requests = self._target, S3Requests(self._access, ctx, is_export=True)
         prefix = requests.resolve(target.uri)
         bucket = await requests.open(prefix)
         earlier = await _list_output(requests, bucket, prefix)

@@ -24,9 +24,15 @@ def s3_error(message: str) -> MySQLError:
 class S3Requests:
     """One statement's access to S3. The constructor raises 63985 if the operator has not enabled it."""
 
-    def __init__(self, access: BucketAccess, ctx: SessionContext) -> None:
+    def __init__(self, access: BucketAccess, ctx: SessionContext, *, is_export: bool = False) -> None:
         if not access.locations:
             raise s3_error("S3 is not enabled: set [s3] locations in the cluster's configuration")
+        if not (access.may_export if is_export else access.may_load):
+            feature = "s3Export" if is_export else "s3Import"
+            raise s3_error(
+                f"S3 is not enabled for this statement: the cluster has no active IAM role for {feature}."
+                " Add one with AddRoleToDBCluster"
+            )
         self._access, self._ctx = access, ctx
         self._buckets: dict[str, Bucket] = {}
 
