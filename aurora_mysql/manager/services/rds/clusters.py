@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import re
 from contextlib import nullcontext
+from dataclasses import replace
 
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
@@ -14,9 +15,15 @@ from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.addresses import is_port_free
-from aurora_mysql.manager.services.rds.attributes import CLUSTER_PARAMETERS, apply_cluster_parameters, check_password
+from aurora_mysql.manager.services.rds.attributes import (
+    CLUSTER_PARAMETERS,
+    apply_cluster_parameters,
+    apply_instance_parameters,
+    check_password,
+)
 from aurora_mysql.manager.services.rds.classes import SERVERLESS, compute_resources
 from aurora_mysql.manager.services.rds.descriptions import apply_filters, describe_clusters
+from aurora_mysql.manager.services.rds.engines import get_family
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.keys import check_key
@@ -31,8 +38,9 @@ from aurora_mysql.manager.services.rds.time_windows import DAY_S
 SERVICE = Service("rds")
 
 _INVALID_STATE, _INVALID_COMBINATION = "InvalidDBClusterStateFault", "InvalidParameterCombination"
-_NEW_NAME = "NewDBClusterIdentifier"
+_NEW_NAME, _INSTANCE_GROUP = "NewDBClusterIdentifier", "DBInstanceParameterGroupName"
 _SYSTEM_DATABASES = ("mysql", "sys", "information_schema", "performance_schema")
+_MIN_PAUSE_S = 300
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
     "db-cluster-resource-id": "DbClusterResourceId",
@@ -49,7 +57,16 @@ def _derive_backup_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     return {"retention_s": retention_s, "backtrack_window_s": cluster.attributes["BacktrackWindow"]}
 
 
+def _note_auto_pause(change: hooks.Change) -> None:
+    """Report a delay that AWS would refuse. It has no effect here, and programs for earlier releases may send it."""
+    delay_s = change.params.get("ServerlessV2ScalingConfiguration", {}).get("SecondsUntilAutoPause", _MIN_PAUSE_S)
+    if not _MIN_PAUSE_S <= delay_s <= DAY_S:
+        message = f"SecondsUntilAutoPause is only recorded. AWS would refuse it: its range is {_MIN_PAUSE_S} to {DAY_S}"
+        record_event(change.document, "db-cluster", change.attributes["DBClusterIdentifier"], ["notification"], message)
+
+
 SERVICE.settings["backup"] = _derive_backup_settings
+hooks.CLUSTER_CHECKS.append(_note_auto_pause)
 
 
 async def _respond(call: Call, document: Document, record: hooks.Record) -> Params:
@@ -105,7 +122,7 @@ async def create_db_cluster(call: Call) -> Params:
 @SERVICE.action(
     "ModifyDBCluster",
     f"{CLUSTER_PARAMETERS} ApplyImmediately MasterUserPassword RotateMasterUserPassword AllowMajorVersionUpgrade"
-    " CloudwatchLogsExportConfiguration NewDBClusterIdentifier",
+    f" CloudwatchLogsExportConfiguration {_NEW_NAME} {_INSTANCE_GROUP}",
     find_resources("cluster", "DBClusterIdentifier", _NEW_NAME),
 )
 async def modify_db_cluster(call: Call) -> Params:
@@ -121,6 +138,8 @@ async def modify_db_cluster(call: Call) -> Params:
         record = _find(call, document)
         records.require_status(record, "available", "creating", "starting", "stopped", "failed")
         apply_cluster_parameters(copy.deepcopy(record["attributes"]), call.params)  # this checks what has to wait
+        if call.params.get(_INSTANCE_GROUP):
+            _set_instance_groups(call, document, record)
         params = split_changes(document, record, call.params)
         _apply_changes(call, document, record, params)
         if _NEW_NAME in params:
@@ -130,6 +149,20 @@ async def modify_db_cluster(call: Call) -> Params:
         elif _NEW_NAME in call.params and _NEW_NAME in record.get("pending", ()):
             check_cluster_name(document, record, call.params[_NEW_NAME])
     return await _respond(call, document, record)
+
+
+def _set_instance_groups(call: Call, document: Document, record: hooks.Record) -> None:
+    """Give all instances the parameter group of a major upgrade. As in AWS, this doesn't wait for the upgrade."""
+    engine, current = record["attributes"]["Engine"], record["attributes"]["EngineVersion"]
+    if get_family(engine, call.params.get("EngineVersion", current)) == get_family(engine, current):
+        # Terraform sends the group with every update. It recognizes this wording, and then retries without the group.
+        message = "db-instance-parameter-group-name can only be specified for a major version upgrade."
+        raise ApiError(_INVALID_COMBINATION, f"{message} Otherwise set the group with ModifyDBInstance.")
+    params = {"DBParameterGroupName": call.params[_INSTANCE_GROUP]}
+    for instance in records.list_instances(document, record["attributes"]["DBClusterIdentifier"]):
+        apply_instance_parameters(instance["attributes"], params)
+        for check in hooks.INSTANCE_CHECKS:
+            check(hooks.Change(replace(call, params=call.params | params), document, instance, params))
 
 
 def _apply_changes(call: Call, document: Document, record: hooks.Record, params: Params) -> None:
@@ -186,7 +219,9 @@ async def delete_db_cluster(call: Call) -> Params:
         _refuse_home(record, "The API can't delete it.")
         records.require_status(record, "available", "creating", "starting", "stopping", "stopped", "failed")
         if record["attributes"]["DeletionProtection"]:
-            raise ApiError(_INVALID_COMBINATION, "Cannot delete a protected cluster. Disable DeletionProtection first.")
+            # Terraform looks for "disable deletion pro", and lifts the protection if its configuration has none.
+            message = "Cannot delete a protected cluster. To delete it, first disable deletion protection."
+            raise ApiError(_INVALID_COMBINATION, message)
         if bool(params.get("SkipFinalSnapshot")) == bool(params.get("FinalDBSnapshotIdentifier")):
             raise ApiError(_INVALID_COMBINATION, "Specify either FinalDBSnapshotIdentifier or SkipFinalSnapshot.")
         if params.get("DeleteAutomatedBackups") is False:

@@ -39,6 +39,11 @@ def is_version(engine: str, text: str) -> bool:
     return re.fullmatch(_VERSION_PATTERNS[engine], text) is not None
 
 
+def covers_version(requested: str, current: str) -> bool:
+    """Return True if `requested` is the version `current`, or a less exact form of it such as "8.0"."""
+    return f"{current}.".startswith(f"{requested}.")
+
+
 def get_family(engine: str, version: str) -> str:
     return MYSQL_FAMILY if engine == MYSQL else f"{POSTGRESQL}{version.partition('.')[0]}"
 

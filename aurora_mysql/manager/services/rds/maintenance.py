@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from typing import Any
 
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.engines import covers_version
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.time_windows import (
     DEFAULTS,
@@ -46,7 +48,7 @@ def split_changes(document: Document, record: hooks.Record, params: Params) -> P
     params = {name: value for name, value in params.items() if value != "" or name not in _DEFERRABLE}
     params |= {name: value.lower() for name, value in params.items() if name in _DEFERRABLE and name.startswith("New")}
     requested = record.pop("pending", {}) | {name: value for name, value in params.items() if name in _DEFERRABLE}
-    changes = {name: value for name, value in requested.items() if value != record["attributes"][_DEFERRABLE[name]]}
+    changes = {name: value for name, value in requested.items() if not _is_current(record, name, value)}
     has_window = MAINTENANCE_WINDOW in params or _find_own_window(document, record) is not None
     if params.get("ApplyImmediately"):
         pending = {}
@@ -58,6 +60,11 @@ def split_changes(document: Document, record: hooks.Record, params: Params) -> P
         record["pending"] = pending
     others = {name: value for name, value in params.items() if name not in _DEFERRABLE}
     return others | {name: value for name, value in changes.items() if name not in pending}
+
+
+def _is_current(record: hooks.Record, name: str, value: Any) -> bool:
+    current = record["attributes"][_DEFERRABLE[name]]
+    return covers_version(value, current) if name == "EngineVersion" else bool(value == current)
 
 
 def _find_own_window(document: Document, record: hooks.Record) -> Window | None:
