@@ -45,6 +45,7 @@ _MODULES = (
     "iam.tags",
     "iam.logins",
     "iam.key_reset",
+    "iam.rds_keys",
     "secrets.actions",
     "secrets.master_passwords",
     "data_api.actions",

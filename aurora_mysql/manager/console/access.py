@@ -41,8 +41,9 @@ class UserAccess:
     def is_allowed(self, action: str, resource: str) -> bool:
         return Call(self.manager, self.principal, {}).is_allowed(action, resource)
 
-    def require(self, action: str, resource: str) -> None:
-        Call(self.manager, self.principal, {}).require(action, resource)
+    def require(self, action: str, resource: str, **params: Any) -> None:
+        """Raise AccessDenied unless the user may perform `action`. Conditions see the parameters in `params`."""
+        Call(self.manager, self.principal, params).require(action, resource)
 
     async def open_cluster(self, identifier: str) -> ClusterAccess:
         (description,) = await self.list_rds("DescribeDBClusters", "DBClusters", DBClusterIdentifier=identifier)

@@ -139,8 +139,9 @@ async def _create_cluster(cluster: ClusterAccess, form: Form, action: str, sourc
     """Restore to a new cluster with one instance, and give that cluster the source's access rules."""
     name, user, described = _get_name(form, "new cluster").lower(), cluster.user, cluster.description
     instance = await _plan_instance(cluster, name)
+    like_source = instance | {"DBClusterIdentifier": cluster.name}  # the new cluster doesn't exist yet
     for resource in (f"cluster:{name}", f"db:{instance['DBInstanceIdentifier']}"):
-        user.require("rds:CreateDBInstance", user.manager.format_arn("rds", resource))
+        user.require("rds:CreateDBInstance", user.manager.format_arn("rds", resource), **like_source)
     inherited = {
         "VpcSecurityGroupIds": [group["VpcSecurityGroupId"] for group in described.get("VpcSecurityGroups") or ()],
         "DBSubnetGroupName": described.get("DBSubnetGroup"),

@@ -60,7 +60,11 @@ class Call:
         """Return the condition keys for one permission, apart from those that describe the caller."""
         origin = None if self.principal is None else self.principal.origin
         context = describe_request(origin, self.manager.region, time.time())
-        return context | describe_call(self.manager.document, self.action, self.params, action, resource)
+        context |= describe_call(self.manager.document, self.action, self.params, action, resource)
+        for service in self.manager.services:
+            if service.describe_keys is not None and action.startswith(f"{service.name}:"):
+                context |= service.describe_keys(self, action, resource)
+        return context
 
 
 Handler = Callable[[Call], Awaitable[Params]]
@@ -86,6 +90,7 @@ class Service:
         machine_tasks: like `tasks`, but they also run on managers that don't lead, and must not change the state.
         machine_requests: by name, the functions that answer `Manager.ask_machines` with plain values.
         settings: by file name, functions that derive a cluster's managed settings from the state.
+        describe_keys: returns the service's own condition keys for a permission, given its action and resource.
     """
 
     name: str
@@ -95,6 +100,7 @@ class Service:
     machine_tasks: list[Callable[[Manager], Coroutine[Any, Any, None]]] = field(default_factory=list)
     machine_requests: dict[str, Callable[[Manager, Any], Awaitable[Any]]] = field(default_factory=dict)
     settings: dict[str, Callable[[Manager, ClusterRef], Settings]] = field(default_factory=dict)
+    describe_keys: Callable[[Call, str, str], RequestContext] | None = None
 
     def action(
         self, name: str, accepts: str, resources: FindResources = lambda _: ("*",)

@@ -6,6 +6,7 @@ import math
 import time
 import uuid
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.cluster.state.config import MAX_READERS
@@ -86,9 +87,10 @@ async def register_scalable_target(call: Call) -> Params:
     params, name = call.params, _read_cluster(call.params)
     # The manager will add and delete instances for the caller.
     readers_arn = call.manager.format_arn("rds", f"db:{READER_PREFIX}*")
-    call.require("rds:CreateDBInstance", call.manager.format_arn("rds", f"cluster:{name}"))
-    call.require("rds:CreateDBInstance", readers_arn)
-    call.require("rds:DeleteDBInstance", readers_arn)
+    scaling = replace(call, params={"DBClusterIdentifier": name})
+    scaling.require("rds:CreateDBInstance", call.manager.format_arn("rds", f"cluster:{name}"))
+    scaling.require("rds:CreateDBInstance", readers_arn)
+    scaling.require("rds:DeleteDBInstance", readers_arn)
     if len(params.get("RoleARN", "")) > _MAX_ARN_CHARS:
         raise InvalidParameter(f"RoleARN has at most {_MAX_ARN_CHARS} characters.")
     async with call.manager.store.change() as document:
