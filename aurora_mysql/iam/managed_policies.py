@@ -14,6 +14,7 @@ _READ_MONITORING = (
     *("cloudwatch:ListMetrics", "logs:DescribeLogStreams", "logs:GetLogEvents", "ec2:Describe*"),
 )
 _MANAGE_SCALING = ("application-autoscaling:*", "cloudwatch:PutMetricAlarm", "cloudwatch:DeleteAlarms")
+_NOTIFY = ("sns:ListSubscriptions", "sns:ListTopics", "sns:Publish")
 
 
 def _define(name: str, description: str, *grants: tuple[tuple[str, ...], str]) -> tuple[str, dict[str, Any]]:
@@ -39,8 +40,8 @@ AWS_POLICIES = dict(
         _define("AdministratorAccess", "Allows every action, including database logins.", (("*",), "*")),
         _define(
             "AmazonRDSFullAccess",
-            "Allows managing clusters, their scaling and their alarms, but no database login.",
-            (("rds:*", *_MANAGE_SCALING, *_READ_MONITORING), "*"),
+            "Allows managing clusters, their scaling, alarms and notifications, but no database login.",
+            (("rds:*", *_MANAGE_SCALING, *_NOTIFY, *_READ_MONITORING), "*"),
         ),
         _define(
             "AmazonRDSReadOnlyAccess",

@@ -97,7 +97,10 @@ def test_messages_and_events_reach_a_subscriber_that_has_confirmed(own_manager, 
     assert "failover" in rds.describe_event_categories()["EventCategoriesMapList"][0]["EventCategories"]
     rds.delete_db_cluster(DBClusterIdentifier="shop", SkipFinalSnapshot=True)
     wait_for(lambda: "DB cluster deleted" in webhook.deliveries[-1].text, 30, "the event")
-    assert json.loads(webhook.deliveries[-1].body["Message"])["Source ARN"] == cluster["DBClusterArn"]
+    event = json.loads(webhook.deliveries[-1].body["Message"])
+    verify(webhook.deliveries[-1].body, hashes.SHA1())
+    assert event["Source ARN"] == cluster["DBClusterArn"] and event["Event ID"].endswith("#RDS-EVENT-0171")
+    assert event["Identifier Link"] == f"{rds.meta.endpoint_url}/console/"
 
     page = ConsoleClient(own_manager).log_in(*get_administrator_key(own_manager)).request("/console/notifications").text
     assert "pager" in page and "/hook/a&#39;b&amp;lt" in page and "secret" not in page + own_manager.logs()

@@ -6,12 +6,17 @@ import json
 
 import pytest
 
+from aurora_mysql.manager.console.routes import ROOT
+from aurora_mysql.manager.core.clusters import CLUSTERS
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.services.cloudwatch.alarm_states import ALARMS
 from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.lifecycle import remove_cluster_record
+from aurora_mysql.manager.services.rds.renames import rename_cluster
 from aurora_mysql.manager.services.sns import outbox, signing, topics
+from aurora_mysql.manager.services.sns.messages import build_request
 from aurora_mysql.manager.services.sns.records import SUBSCRIPTIONS
-from tests.support.local_api import NEW_CLUSTER, open_api
+from tests.support.local_api import NEW_CLUSTER, NEW_INSTANCE, open_api
 from tests.support.topics import configure, create_topic, describe, list_waiting, subscribe
 
 HOOK = "https://hooks.example"
@@ -120,7 +125,7 @@ def test_a_topic_accepts_no_guard_that_is_not_enforced(api):
     refused = [
         try_policy(Effect="Deny"),
         try_policy(NotPrincipal="*"),
-        try_policy(Condition={"ArnLike": {"aws:SourceArn": "arn:aws:rds:*:*:cluster:shop"}}),
+        try_policy(Condition={"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}),
         *(try_set("Policy", text) for text in ("", "[]", '{"Statement": 1}')),
         try_set("KmsMasterKeyId", "alias/aws/sns"),
         try_set("FifoTopic", "true"),
@@ -239,3 +244,94 @@ def test_an_alarm_of_an_earlier_release_changes_state_and_publishes_once_it_is_p
     assert [set_state(api, "ALARM"), set_state(api, "OK")] == [None, None] and not list_waiting(api, api.subscription)
     api.call("cloudwatch:PutMetricAlarm", **request)
     assert set_state(api, "ALARM") is None and len(list_waiting(api, api.subscription)) == 1
+
+
+def set_policy(api, *statements):
+    policy = json.dumps({"Version": "2008-10-17", "Statement": statements})
+    return api.try_call("sns:SetTopicAttributes", TopicArn=api.topic, AttributeName="Policy", AttributeValue=policy)
+
+
+def admit(api, service, pattern, account=None):
+    """Return a statement of a topic's policy that admits a service for some resources."""
+    tests = {
+        "ArnLike": {"aws:SourceArn": pattern},
+        "StringEquals": {"aws:SourceAccount": account or api.manager.account},
+    }
+    principal = {"Service": f"{service}.amazonaws.com"}
+    return ALLOW | {"Principal": principal, "Action": ["SNS:Publish"], "Resource": api.topic, "Condition": tests}
+
+
+def test_a_topic_admits_only_the_events_of_the_sources_in_its_policy(api):
+    def record(document):
+        outbox.remove(document, api.subscription)
+        record_event(document, "db-instance", "shop-1", ["failover"], "a")
+        record_event(document, "db-instance", "other-1", ["failover"], "b")
+        record_event(document, "db-cluster", "shop", ["failover"], "c")
+
+    api.call("rds:CreateEventSubscription", SubscriptionName="ops", SnsTopicArn=api.topic)
+    [default] = json.loads(api.call("sns:GetTopicAttributes", TopicArn=api.topic)["Attributes"]["Policy"])["Statement"]
+    shop = admit(api, "events.rds", "arn:aws:rds:*:*:db:shop-*")
+    for statements, expected in (
+        ([shop], "a"),
+        ([default, shop], "a"),
+        ([shop | {"Principal": {"AWS": "*"}}], "a"),
+        ([shop, admit(api, "events.rds", "arn:aws:rds:*:*:cluster:*")], "ac"),
+        ([shop, shop | {"Condition": {}}], "abc"),
+        ([shop | {"Resource": f"{api.topic}-2"}], ""),
+        ([admit(api, "events.rds", "arn:*", account="1" * 12)], ""),
+        ([admit(api, "cloudwatch", "arn:aws:cloudwatch:*:*:alarm:*")], "abc"),
+    ):
+        assert set_policy(api, *statements) is None
+        api.edit_state(record)
+        assert "".join(json.loads(text)["Event Message"] for text in list_waiting(api, api.subscription)) == expected
+    for unenforced in ({"Principal": default["Principal"]}, {"Action": "sns:Subscribe"}, {"Condition": {"Like": {}}}):
+        assert set_policy(api, shop | unenforced) == INVALID
+
+
+def test_a_topic_admits_only_the_alarms_in_its_policy(api):
+    api.call("cloudwatch:PutMetricAlarm", **ALARM, AlarmActions=[api.topic], OKActions=[api.topic])
+    for pattern, state in (("other", "ALARM"), ("busy*", "OK")):
+        assert set_policy(api, admit(api, "cloudwatch", f"arn:aws:cloudwatch:*:*:alarm:{pattern}")) is None
+        assert set_state(api, state) is None
+    assert [json.loads(text)["NewStateValue"] for text in list_waiting(api, api.subscription)] == ["OK"]
+    history = api.call("cloudwatch:DescribeAlarmHistory", HistoryItemType="Action")["AlarmHistoryItems"]
+    assert sorted(json.loads(item["HistoryData"])["actionState"] for item in history) == ["Failed", "Succeeded"]
+
+
+def test_full_access_to_rds_can_set_up_notifications(api):
+    ann = api.create_user("ann")
+    api.call("iam:AttachUserPolicy", UserName="ann", PolicyArn="arn:aws:iam::aws:policy/AmazonRDSFullAccess")
+    for action, params in {
+        "sns:ListTopics": {},
+        "sns:ListSubscriptions": {},
+        "rds:CreateEventSubscription": {"SubscriptionName": "ops", "SnsTopicArn": api.topic},
+        "cloudwatch:PutMetricAlarm": ALARM | {"AlarmActions": [api.topic]},
+    }.items():
+        assert api.try_call(action, ann, **params) is None, action
+    assert api.try_call("sns:DeleteTopic", ann, TopicArn=api.topic) == "AccessDenied"
+
+
+def test_an_event_has_auroras_id_and_a_link_to_the_console(api):
+    def rename(document):
+        document[CLUSTERS]["shop"]["attributes"]["Status"] = "available"
+        rename_cluster(api.manager, document, document[CLUSTERS]["shop"], "store")
+        record_event(document, "db-instance", "one", ["availability"], "DB instance restarted")
+        remove_cluster_record(api.manager, document, "store")
+
+    api.call("rds:CreateEventSubscription", SubscriptionName="ops", SnsTopicArn=api.topic)
+    raw = {"AttributeName": "RawMessageDelivery", "AttributeValue": "true"}
+    api.call("sns:SetSubscriptionAttributes", SubscriptionArn=api.subscription, **raw)
+    api.call("rds:CreateDBCluster", DBClusterIdentifier="shop", **NEW_CLUSTER)
+    api.call("rds:CreateDBInstance", DBClusterIdentifier="shop", DBInstanceIdentifier="one", **NEW_INSTANCE)
+    api.edit_state(rename)
+    document, url = api.manager.document, "https://db.example:3300"
+    messages = outbox.list_backlogs(document)[api.subscription]
+    events = [json.loads(build_request(document, api.subscription, message, url)[1]) for message in messages]
+    described = {(event["Event ID"].partition("#")[2], event["Identifier Link"]) for event in events}
+    assert described >= {
+        ("RDS-EVENT-0000", f"{url}{ROOT}clusters/shop/overview"),
+        ("RDS-EVENT-0172", f"{url}{ROOT}clusters/store/overview"),
+        ("RDS-EVENT-0006", f"{url}{ROOT}clusters/store/overview"),
+        ("RDS-EVENT-0003", f"{url}{ROOT}"),
+        ("RDS-EVENT-0171", f"{url}{ROOT}"),
+    }

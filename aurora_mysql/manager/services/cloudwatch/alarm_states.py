@@ -24,7 +24,7 @@ from aurora_mysql.manager.services.cloudwatch.evaluation import (
 from aurora_mysql.manager.services.cloudwatch.history import Periods
 from aurora_mysql.manager.services.cloudwatch.repository import MetricRepository, is_measured
 from aurora_mysql.manager.services.sns import outbox
-from aurora_mysql.manager.services.sns.records import TOPICS
+from aurora_mysql.manager.services.sns.topic_policy import admits_source
 
 log = logging.getLogger(__name__)
 
@@ -72,7 +72,8 @@ def list_notified_topics(document: Document, name: str, state: str) -> list[str]
     """Return the topics to which an alarm's actions for `state` publish."""
     record = document[ALARMS][name]
     actions = record["attributes"][ACTION_LISTS[state]]
-    return [arn for arn in record.get("topics", ()) if arn in actions and arn in document[TOPICS]]
+    topics, source_arn = (arn for arn in record.get("topics", ()) if arn in actions), record["attributes"]["AlarmArn"]
+    return [arn for arn in topics if admits_source(document, arn, "cloudwatch.amazonaws.com", source_arn)]
 
 
 def _run_actions(document: Document, name: str, old_state: str) -> None:
@@ -84,8 +85,8 @@ def _run_actions(document: Document, name: str, old_state: str) -> None:
         add_history(document, name, "Action", summary, actionState="Succeeded", notificationResource=topic)
     if failed := [action for action in alarm[key] if action not in topics]:
         summary = (
-            f"Did not execute {len(failed)} of the {key}: an action must be an SNS topic of this manager, and the"
-            " alarm must have been put with the permission sns:Publish on it"
+            f"Did not execute {len(failed)} of the {key}: an action must be an SNS topic of this manager whose"
+            " policy admits the alarm, and the alarm must have been put with the permission sns:Publish on it"
         )
         add_history(document, name, "Action", summary, actionState="Failed", actions=failed)
 

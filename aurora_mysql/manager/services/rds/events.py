@@ -6,17 +6,24 @@ The same change queues the event's notifications.
 from __future__ import annotations
 
 import json
+import logging
 import time
 from collections.abc import Sequence
 from datetime import datetime
+from urllib.parse import quote
 
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.paging import by_members, paginate
 from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.rds.event_ids import format_event_id
 from aurora_mysql.manager.services.rds.names import format_arn
 from aurora_mysql.manager.services.sns import outbox
 from aurora_mysql.manager.services.sns.messages import format_time
+from aurora_mysql.manager.services.sns.topic_policy import admits_source
+
+log = logging.getLogger(__name__)
 
 SERVICE = Service("rds")
 
@@ -35,7 +42,10 @@ ARN_KINDS = {
 
 
 def record_event(document: Document, source_type: str, name: str, categories: Sequence[str], message: str) -> None:
-    """Add an event inside a `store.change()`. `source_type` is, for example, "db-cluster" or "db-instance"."""
+    """Add an event inside a `store.change()`. `source_type` is a key of ARN_KINDS.
+
+    The beginning of `message` selects the event's id in event_ids.py.
+    """
     event = {
         "SourceType": source_type,
         "SourceIdentifier": name,
@@ -46,8 +56,7 @@ def record_event(document: Document, source_type: str, name: str, categories: Se
     document[_TABLE]["events"] = [*document[_TABLE].get("events", ()), event][-MAX_EVENTS:]
     for subscription in document[EVENT_SUBSCRIPTIONS].values():
         if _is_subscribed(subscription, event):
-            text = _format_notification(subscription, event)
-            outbox.publish(document, subscription["SnsTopicArn"], "RDS Notification Message", text)
+            _notify(document, subscription, event)
 
 
 def _is_subscribed(subscription: Params, event: Params) -> bool:
@@ -60,18 +69,31 @@ def _is_subscribed(subscription: Params, event: Params) -> bool:
     )
 
 
-def _format_notification(subscription: Params, event: Params) -> str:
-    name, kind = event["SourceIdentifier"], ARN_KINDS.get(event["SourceType"])
-    arn_prefix = subscription["EventSubscriptionArn"].rsplit(":", 2)[0]
+def _notify(document: Document, subscription: Params, event: Params) -> None:
+    name, topic = event["SourceIdentifier"], subscription["SnsTopicArn"]
+    arn = f"{subscription['EventSubscriptionArn'].rsplit(':', 2)[0]}:{ARN_KINDS[event['SourceType']]}:{name}"
+    if not admits_source(document, topic, "events.rds.amazonaws.com", arn):
+        log.info("an event of %s is not published, because %s doesn't exist or its policy doesn't admit it", arn, topic)
+        return
     content = {
         "Event Source": event["SourceType"],
         "Event Time": format_time(event["Date"], " "),
         "Source ID": name,
-        "Source ARN": kind and f"{arn_prefix}:{kind}:{name}",
+        "Source ARN": arn,
+        "Event ID": format_event_id(event["Message"]),
         "Event Categories": event["EventCategories"],
         "Event Message": event["Message"],
     }
-    return json.dumps(content, ensure_ascii=False)
+    links = {"Identifier Link": _find_console_path(document, event["SourceType"], name)}
+    outbox.publish(document, topic, "RDS Notification Message", json.dumps(content, ensure_ascii=False), links=links)
+
+
+def _find_console_path(document: Document, source_type: str, name: str) -> str:
+    """Return the page of the cluster that a source is or belongs to, or else the list of clusters."""
+    if source_type == "db-instance" and name in document[INSTANCES]:
+        source_type, name = "db-cluster", document[INSTANCES][name]["attributes"]["DBClusterIdentifier"]
+    has_page = source_type == "db-cluster" and name in document[CLUSTERS]
+    return f"/console/clusters/{quote(name)}/overview" if has_page else "/console/"
 
 
 async def commit_event(manager: Manager, source_type: str, name: str, categories: Sequence[str], message: str) -> None:

@@ -43,6 +43,8 @@ def build_request(document: Document, arn: str, message: Message, manager_url: s
     else:
         headers["x-amz-sns-subscription-arn"] = arn
         body["Message"] = message["texts"].get(subscription["protocol"], message["text"])
+        if links := {name: manager_url + path for name, path in message.get("links", {}).items()}:
+            body["Message"] = json.dumps(json.loads(body["Message"]) | links, ensure_ascii=False)
         if subscription["is_raw"]:
             return headers | {"x-amz-sns-rawdelivery": "true"}, body["Message"].encode()
         body["UnsubscribeURL"] = _format_link(manager_url, Action="Unsubscribe", SubscriptionArn=arn)

@@ -20,7 +20,8 @@ from aurora_mysql.manager.services.sns.records import SUBSCRIPTIONS, list_confir
 log = logging.getLogger(__name__)
 
 #: Has `id`, `type`, `topic`, `time_s`, `text`, `waiting` and `size_bytes`. A notification also has `subject`,
-#: `attributes` and `texts`, which replaces `text` by protocol.
+#: `attributes` and `texts`, which replaces `text` by protocol. If `text` is a JSON object, `links` can
+#: add members to it: it has their paths on the manager, whose address depends on the subscriber.
 Message = dict[str, Any]
 
 NOTIFICATION, CONFIRMATION = "Notification", "SubscriptionConfirmation"
