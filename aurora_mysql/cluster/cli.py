@@ -38,6 +38,7 @@ from aurora_mysql.cluster.fleet.token_source import TOKEN_VARIABLE, take_token
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError
 from aurora_mysql.cluster.process.status import fetch_unsupervised_status
 from aurora_mysql.cluster.router.registry import fetch_router_status
+from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import find_data_dir, load_config
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -46,6 +47,7 @@ from aurora_mysql.cluster.state.postgresql_ports import check_postgresql_change
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG
 from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError
 from aurora_mysql.util import path_checks
+from aurora_mysql.util.aws_environment import undo_exports
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.threads import ThreadPool
 
@@ -64,6 +66,7 @@ class _ArgumentParser(argparse.ArgumentParser):
 def main(arguments: list[str] | None = None) -> int:
     """Run a command and return its exit code: 0 success, 1 failure, 2 usage error, 5 encryption key unavailable."""
     keep_files_private()
+    undo_exports(os.environ)  # for the processes that this command starts, too
     arguments = (sys.argv[1:] if arguments is None else arguments) or ["help"]
     options = _build_parser().parse_args(
         separate_client_arguments(join_relative_times(insert_default_action(arguments)))
@@ -275,6 +278,9 @@ def _restart(options: argparse.Namespace) -> int:
     config = _load_config(repeated)  # an invalid configuration must not take a running cluster down
     state = directory.load(config)
     check_postgresql_change(config, state)
+    # The start needs the key and the bucket, and this shell may lack the credentials that the running cluster has.
+    unlock_cluster(directory, state, key=config.encryption_key)
+    state.medium.claim(state.cluster_id)
     ServiceCommands(_load_config, _call_supervisor).stop(repeated)
     return start_detached(arguments, os.environ, options.wait_s)
 

@@ -32,7 +32,7 @@ from aurora_mysql.storage.checkpoints.relocation import Relocation
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.util.durable_files import write_durably
 
-_OPTIONS = ("endpoint", "region", "allow_http", "credentials_file")
+_OPTIONS = ("endpoint", "region", "allow_http", "credentials_file", "ca")
 
 
 def add_bucket_options(parser: argparse.ArgumentParser) -> None:
@@ -41,6 +41,8 @@ def add_bucket_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--allow-http", action="store_true", help="allow an endpoint without TLS")
     text = "file with lines such as AWS_ACCESS_KEY_ID=... (default: the environment)"
     parser.add_argument("--credentials-file", default="", metavar="FILE", help=text)
+    text = "PEM file with the endpoint's private authority or self-signed certificate (default: AWS_CA_BUNDLE)"
+    parser.add_argument("--ca", default="", metavar="FILE", help=text)
 
 
 def has_bucket_options(options: argparse.Namespace) -> bool:
@@ -50,8 +52,9 @@ def has_bucket_options(options: argparse.Namespace) -> bool:
 def to_backend(url: str, options: argparse.Namespace) -> ChunkBackend:
     if "://" not in url:
         raise ConfigError(f"{url!r} is not the address of a bucket, such as s3://bucket/path")
-    credentials = options.credentials_file and str(Path(options.credentials_file).expanduser().absolute())
-    return ChunkBackend(url.rstrip("/"), options.endpoint, options.region, options.allow_http, credentials)
+    files = options.credentials_file, options.ca
+    credentials, ca = (path and str(Path(path).expanduser().absolute()) for path in files)
+    return ChunkBackend(url.rstrip("/"), options.endpoint, options.region, options.allow_http, credentials, ca)
 
 
 class BucketCommands:

@@ -102,6 +102,7 @@ class ClusterConfig:
     chunk_store_region: str = ""
     chunk_store_allow_http: bool = False
     chunk_store_credentials_file: str = ""
+    chunk_store_ca: str = ""
     chunk_store_key: str = ""
     bucket_check_interval_s: float = 240.0
     bucket_scrub_interval_s: float = 30 * 86_400.0
@@ -109,6 +110,7 @@ class ClusterConfig:
     s3_endpoint: str = ""
     s3_region: str = ""
     s3_allow_http: bool = False
+    s3_ca: str = ""
     s3_access_key_id: str = ""
     s3_key_file: str = ""
     encrypted: bool = False
@@ -188,6 +190,7 @@ class ClusterConfig:
             self.chunk_store_region,
             self.chunk_store_allow_http,
             self.chunk_store_credentials_file and str(Path(self.chunk_store_credentials_file).absolute()),
+            self.chunk_store_ca and str(Path(self.chunk_store_ca).absolute()),
         )
 
     def build_bucket_access(self, backups: ChunkBackend) -> BucketAccess:
@@ -200,6 +203,7 @@ class ClusterConfig:
             self.s3_access_key_id,
             self.s3_key_file,
             backups.url,
+            self.s3_ca,
         )
 
     @property
@@ -318,6 +322,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "region": "chunk_store_region",
         "allow_http": "chunk_store_allow_http",
         "credentials_file": "chunk_store_credentials_file",
+        "ca": "chunk_store_ca",
         "key": "chunk_store_key",
         "check_interval_s": "bucket_check_interval_s",
         "scrub_interval_s": "bucket_scrub_interval_s",
@@ -327,6 +332,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "endpoint": "s3_endpoint",
         "region": "s3_region",
         "allow_http": "s3_allow_http",
+        "ca": "s3_ca",
         "access_key_id": "s3_access_key_id",
         "secret_key_file": "s3_key_file",
     },
@@ -417,6 +423,8 @@ FILES = (
     "manager_tls_cert",
     "manager_tls_key",
     "notification_ca",
+    "chunk_store_ca",
+    "s3_ca",
 )
 
 

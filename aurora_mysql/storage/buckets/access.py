@@ -44,6 +44,7 @@ class BucketAccess:
     """The operator's settings for S3 in SQL. Without `locations`, the statements are disabled.
 
     Attributes:
+        may_load, may_export: False if the cluster belongs to the API, and has no IAM role for that statement.
         locations: the URIs of the buckets and folders that statements may use.
         backup_url: the cluster's chunk store. Its whole bucket is refused, since clones may have their chunks there.
         access_key_id, secret_key_file: the credentials; without them, they come from the environment.
@@ -51,6 +52,8 @@ class BucketAccess:
     """
 
     locations: tuple[str, ...] = ()
+    may_load: bool = field(default=True, kw_only=True)
+    may_export: bool = field(default=True, kw_only=True)
     endpoint: str = ""
     region: str = ""
     allow_http: bool = False

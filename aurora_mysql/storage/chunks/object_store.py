@@ -88,22 +88,14 @@ class ObjectStore:
             raise
 
     def has(self, name: str) -> bool:
-        action = self._describe("looking for", name)
+        """Return False in a missing bucket too: the response to HEAD has no body that could tell the two apart."""
         try:
-            with self._client.request(action) as store:
+            with self._client.request(self._describe("looking for", name)) as store:
                 self._obstore.head(store, self._key(name))
-            return True
         except BucketError as error:
             if not error.is_missing_object:
                 raise
-        # The response to HEAD has no body, so only a GET can tell whether the object or the bucket is missing.
-        try:
-            with self._client.request(action) as store:
-                self._obstore.get(store, self._key(name))
-        except BucketError as error:
-            if error.status == 404 and not error.is_missing_object:
-                raise
-            return False  # any other failure leaves the first answer standing
+            return False
         return True
 
     def write(self, name: str, data: bytes) -> None:

@@ -42,7 +42,7 @@ def fail(request, store):
     return str(caught.value)
 
 
-@pytest.mark.parametrize("request_name", REQUESTS)
+@pytest.mark.parametrize("request_name", sorted(set(REQUESTS) - {"has"}))
 def test_a_missing_bucket_is_not_a_missing_object(s3, request_name):
     s3.rule = lambda _: refuse(404, "NoSuchBucket")
     assert fail(request_name, open_store(s3)).startswith("NoSuchBucket (HTTP 404) while ")
