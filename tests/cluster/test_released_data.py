@@ -4,7 +4,13 @@
 results expected from each. In c48d5da's directory the second instance has no database file, so it replays all redo,
 which converts columns to and from DECIMALs of more than 38 digits and rebuilds collation keys. So does the second
 instance of 0cb672b, whose directory also has a binary log, a prepared XA transaction, tables that were created through
-the PostgreSQL endpoint, and a manager's state. All keys and passwords in these directories exist only for this test.
+the PostgreSQL endpoint, and a manager's state.
+
+1cd772d was killed while a PostgreSQL session had a temporary table and uncommitted schema changes. Its directory has a
+saved row store that lacks the last commits, a redo archive, the other kinds of PostgreSQL's objects, and more of the
+manager's resources. The redo after its last checkpoint, which a new reader replays, has an online ALTER TABLE.
+
+All keys and passwords in these directories exist only for the tests.
 """
 
 from __future__ import annotations
@@ -14,7 +20,7 @@ import json
 import shutil
 import tarfile
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +28,7 @@ import psycopg
 import pymysql
 import pytest
 import zstandard
+from botocore.exceptions import ClientError
 
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.support.cluster import Cluster, wait_for
@@ -92,10 +99,14 @@ def replace_ports(state_file: Path) -> None:
         port_file.write_text(f"{free_port('127.0.0.1')}\n")
 
 
-def unpack(archive: Path, directory: Path) -> tuple[str, dict[str, Any]]:
-    """Unpack `archive` into `directory`. Return the name of its folder, and the results that its release gave."""
+def extract(archive: Path, directory: Path) -> None:
     with zstandard.open(archive) as stream, tarfile.open(fileobj=stream, mode="r|") as files:
         files.extractall(directory)
+
+
+def unpack(archive: Path, directory: Path) -> tuple[str, dict[str, Any]]:
+    """Unpack `archive` into `directory`. Return the name of its folder, and the results that its release gave."""
+    extract(archive, directory)
     name = archive.name.partition(".")[0]
     replace_ports(directory / name / "data" / "cluster.json")
     return name, json.loads(archive.with_name(f"{name}.json").read_text())
@@ -133,11 +144,10 @@ def test_released_data_opens(tmp_path: Path, archive: Path) -> None:
         restored.close()
 
 
-@pytest.fixture(scope="module")
-def third_release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, dict[str, Any]]]:
-    """Return a running cluster on the data of 0cb672b, and the results that this release gave."""
-    directory = tmp_path_factory.mktemp("released")
-    name, seen = unpack(RELEASED / "0cb672b" / "plain.tar.zst", directory)
+@contextmanager
+def run_released(commit: str, directory: Path) -> Iterator[tuple[Cluster, dict[str, Any]]]:
+    """Yield a running cluster on the data of a release, and the results that this release gave."""
+    name, seen = unpack(RELEASED / commit / "plain.tar.zst", directory)
     config = "[manager]\nenabled = true\nport = 0\n[endpoints]\nrouting = false\n"
     config += "postgresql_port = 0\n" if HAS_POSTGRESQL else ""
     with closing(Cluster(directory / name, readers=0, config=config)) as cluster:
@@ -146,8 +156,26 @@ def third_release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cl
         cluster.assert_clean_logs()
 
 
-def test_a_released_binary_log_keeps_its_events_and_continues(third_release: tuple[Cluster, dict[str, Any]]) -> None:
-    cluster, seen = third_release
+@pytest.fixture(scope="module")
+def third_release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, dict[str, Any]]]:
+    with run_released("0cb672b", tmp_path_factory.mktemp("released")) as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def fourth_release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Cluster, dict[str, Any]]]:
+    with run_released("1cd772d", tmp_path_factory.mktemp("released")) as running:
+        yield running
+
+
+def connect_postgresql(cluster: Cluster) -> psycopg.Connection:
+    host, port = cluster.endpoints["postgresql"]
+    return psycopg.connect(host=host, port=port, dbname="shop", user="admin", password=PASSWORDS["admin"])
+
+
+@pytest.mark.parametrize("release", ["third_release", "fourth_release"])
+def test_a_released_binary_log_keeps_its_events_and_continues(request: pytest.FixtureRequest, release: str) -> None:
+    cluster, seen = request.getfixturevalue(release)
     for file, (count, digest) in seen["binlog"]["events"].items():
         events = query_as(cluster, "admin", f"SHOW BINLOG EVENTS IN '{file}' LIMIT {count}")
         assert hashlib.sha256(repr(events).encode()).hexdigest()[:16] == digest, file
@@ -177,8 +205,7 @@ def test_a_released_xa_transaction_keeps_its_locks_and_commits(third_release: tu
 @pytest.mark.skipif(not HAS_POSTGRESQL, reason=NO_POSTGRESQL)
 def test_released_postgresql_tables_keep_their_types_and_rules(third_release: tuple[Cluster, dict[str, Any]]) -> None:
     cluster, seen = third_release
-    host, port = cluster.endpoints["postgresql"]
-    with psycopg.connect(host=host, port=port, dbname="shop", user="admin", password=PASSWORDS["admin"]) as session:
+    with connect_postgresql(cluster) as session:
         for sql, rows in seen["postgresql"].items():
             assert list(map(list, session.execute(sql))) == rows, sql
         assert session.execute("INSERT INTO authors (name) VALUES ('new') RETURNING id, active").fetchone() == (3, True)
@@ -204,3 +231,72 @@ def test_a_released_manager_keeps_its_identities_and_resources(third_release: tu
     (group,) = manager.client("ec2").describe_security_groups(GroupNames=["office"])["SecurityGroups"]
     assert [rule["IpRanges"] for rule in group["IpPermissions"]] == [[{"CidrIp": "10.1.0.0/16"}]]
     assert manager.client("secretsmanager").get_secret_value(SecretId="app")["SecretString"] == PASSWORDS["app"]
+
+
+def test_lookups_find_the_commits_after_a_released_row_store(fourth_release: tuple[Cluster, dict[str, Any]]) -> None:
+    """A version may use the saved file or discard it. The lookups are repeated, so that they also run natively."""
+    cluster, seen = fourth_release
+    with cluster.connect(password=PASSWORDS["admin"], autocommit=True) as session, session.cursor() as cursor:
+        for sql, rows in [*seen["lookups"].items()] * 3:
+            cursor.execute(sql)
+            assert list(map(list, cursor.fetchall())) == rows, sql
+
+
+def test_released_uncommitted_tables_are_dropped(fourth_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, _ = fourth_release
+    count = "SHOW GLOBAL STATUS LIKE 'Aurora_uncommitted_tables'"
+    wait_for(lambda: query_as(cluster, "admin", count)[0][1] == "0", 30, "the tables to be dropped", every_s=0.1)
+    tables = {name for (name,) in query_as(cluster, "admin", "SHOW TABLES FROM shop")}
+    assert tables == {"big", "dated", "kinds", "orders", "parts", "sales.tickets"}
+
+
+@pytest.mark.skipif(not HAS_POSTGRESQL, reason=NO_POSTGRESQL)
+def test_released_postgresql_objects_keep_working(fourth_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, seen = fourth_release
+    with connect_postgresql(cluster) as session:
+        for sql, rows in seen["postgresql"].items():
+            assert list(map(list, session.execute(sql))) == rows, sql
+        insert = "INSERT INTO sales.tickets (code, parent) VALUES ('c', 999) RETURNING id, number, code, seats"
+        new_id, number, code, seats = session.execute(insert).fetchone()
+        # A sequence may skip values after a restart.
+        assert new_id > 2 and number > 110 and number % 10 == 0 and (code, seats) == ("C", 2)
+        with pytest.raises(psycopg.errors.ForeignKeyViolation):
+            session.commit()
+        for change, error in (
+            ("price = 0", psycopg.errors.CheckViolation),
+            ("state = 'lost'", psycopg.errors.InvalidTextRepresentation),
+            ("code = 'A'", psycopg.errors.UniqueViolation),
+        ):
+            with pytest.raises(error):
+                session.execute(f"UPDATE sales.tickets SET {change} WHERE id = 2")
+            session.rollback()
+
+
+def test_a_released_manager_keeps_its_groups_and_topics(fourth_release: tuple[Cluster, dict[str, Any]]) -> None:
+    cluster, seen = fourth_release
+    manager = ManagerProcess(cluster.data_dir.parent).attach()
+    key = manager.client("iam").create_access_key(UserName="ann")["AccessKey"]
+    # The policy of ann's group allows the first action from loopback addresses, and the second only from others.
+    sns, iam = (manager.client(name, key["AccessKeyId"], key["SecretAccessKey"]) for name in ("sns", "iam"))
+    assert sns.list_topics()["Topics"] == [{"TopicArn": seen["manager"]["topic"]}]
+    with pytest.raises(ClientError, match="AccessDenied"):
+        iam.list_users()
+    (subscription,) = manager.client("rds").describe_event_subscriptions()["EventSubscriptionsList"]
+    assert (subscription["SnsTopicArn"], subscription["EventCategoriesList"]) == (
+        seen["manager"]["topic"],
+        ["failover"],
+    )
+    (group,) = manager.client("logs").describe_log_groups(logGroupNamePrefix=seen["manager"]["log_group"])["logGroups"]
+    assert group["retentionInDays"] == 14
+
+
+def test_a_released_snapshot_of_the_api_is_restored(
+    fourth_release: tuple[Cluster, dict[str, Any]], tmp_path: Path
+) -> None:
+    cluster, seen = fourth_release
+    with closing(Cluster(tmp_path, readers=0)) as restored:
+        done = cluster.cli("snapshot", "restore", "friday", str(restored.data_dir))
+        assert done.returncode == 0, done.stderr
+        restored.start()
+        count = query_as(restored, "admin", "SELECT COUNT(*) FROM shop.orders")
+        assert count == ((seen["manager"]["snapshot_orders"],),)
