@@ -1,4 +1,4 @@
-"""`aurora-mysql upgrade` from the last release to the working tree, under load, on one machine."""
+"""`aurora-mysql upgrade` from a release to the working tree, under load, on one machine."""
 
 from __future__ import annotations
 
@@ -20,18 +20,47 @@ from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from tests.support.block_files import ModelFile
 from tests.support.checkpoints import publish_file
 from tests.support.cluster import PASSWORD, Cluster
-from tests.support.installation import install
+from tests.support.installation import LAST_RELEASE, THIRD_RELEASE, install
 from tests.support.skips import needs_programs
 from tests.support.upgrade_load import UpgradeLoad, run
 
 pytestmark = pytest.mark.cluster
 
+OPEN_STORE = """
+import time
+from pathlib import Path
+from aurora_mysql.storage.checkpoints.retention import Retention
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+store = CheckpointStore(Path("volume"), "c", retention=Retention(3600))
+"""
+#: How each release publishes a checkpoint, which collects garbage, and then scrubs its chunks.
+PUBLISH_AND_SCRUB = {
+    LAST_RELEASE: """
+from aurora_mysql.storage.checkpoints.repair import StoreRepair
+from aurora_mysql.storage.chunks.store import ChunkScrubStats
+names = tuple(store.chunks.put_all([b"old"]))
+with store.pin_chunks(names):
+    store.publish(Checkpoint(3, 3, time.time_ns() // 1000, "c", names, 0, proved=True))
+store.collect()
+repair, stats, after = StoreRepair(store), ChunkScrubStats(), ""
+while after := repair.scrub_batch(after, 64, stats):
+    pass
+lost = stats.lost
+""",
+    THIRD_RELEASE: """
+Path("file").write_text("old")
+store.publish(Path("file"), 3)
+lost = store.scrub()
+""",
+}
+PRINT_RESULT = "print(lost, [(one.lsn, one.proved) for one in store.all()])"
+
 
 @pytest.mark.timeout(400)
 @needs_programs("git")
-def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, last_release: Path, working_tree: Path) -> None:
+def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_release: Path, working_tree: Path) -> None:
     site = tmp_path / "site"
-    install(last_release, site)
+    install(installed_release, site)
     with closing(Cluster(tmp_path, readers=1, config="[volume]\ncheckpoint_interval_s = 5", code=site)) as cluster:
         cluster.start(timeout_s=120)
         with UpgradeLoad(lambda endpoint: cluster.connect(endpoint, autocommit=True, read_timeout=90)) as load:
@@ -65,7 +94,9 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, last_release: Pa
 
 
 @needs_programs("git")
-def test_last_release_collects_nothing_that_this_one_needs(tmp_path: Path, last_release: Path) -> None:
+def test_a_release_collects_nothing_that_this_version_needs(
+    tmp_path: Path, release_commit: str, installed_release: Path
+) -> None:
     store = CheckpointStore(tmp_path / "volume", "c", retention=Retention(3600))
     model = ModelFile(BlockFile(tmp_path / "instance" / "file", None, ChunkFetcher(store), 1 << 30), seed=1)
     with closing(model.file):
@@ -76,13 +107,8 @@ def test_last_release_collects_nothing_that_this_one_needs(tmp_path: Path, last_
         model.write_page(7)
         upload_for_eviction(model.file, store)
         before = set((tmp_path / "volume").rglob("*"))
-        install(last_release, tmp_path / "site")
-        script = (
-            "from pathlib import Path; from aurora_mysql.storage.checkpoints.store import *;"
-            "from aurora_mysql.storage.checkpoints.retention import Retention;"
-            "store = CheckpointStore(Path('volume'), 'c', retention=Retention(3600)); Path('file').write_text('old');"
-            "store.publish(Path('file'), 3); print(store.scrub(), [(one.lsn, one.proved) for one in store.all()])"
-        )
+        install(installed_release, tmp_path / "site")
+        script = OPEN_STORE + PUBLISH_AND_SCRUB[release_commit] + PRINT_RESULT
         environment = {**os.environ, "PYTHONPATH": str(tmp_path / "site")}
         output = subprocess.check_output([sys.executable, "-c", script], cwd=tmp_path, env=environment, text=True)
         assert output == "[] [(3, True), (2, False), (1, True)]\n"

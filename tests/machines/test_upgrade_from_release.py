@@ -1,4 +1,4 @@
-"""`aurora-mysql upgrade` from the last release to the working tree, on three machines in turn, under load."""
+"""`aurora-mysql upgrade` from a release to the working tree, on three machines in turn, under load."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from tests.support.upgrade_load import UpgradeLoad
 
 @pytest.mark.timeout(600)
 @needs_programs("git")
-def test_old_and_new_machines_work_together(tmp_path: Path, last_release: Path, working_tree: Path) -> None:
+def test_old_and_new_machines_work_together(tmp_path: Path, installed_release: Path, working_tree: Path) -> None:
     with closing(Fleet(tmp_path)) as fleet:
         for number in (1, 2, 3):
-            install(last_release, tmp_path / f"site-{number}")
+            install(installed_release, tmp_path / f"site-{number}")
             # Without the safe path, `python -m` would import from the current directory.
             fleet[number].environment = {"PYTHONPATH": str(tmp_path / f"site-{number}"), "PYTHONSAFEPATH": "1"}
         fleet.start()

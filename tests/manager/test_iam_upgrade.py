@@ -1,4 +1,7 @@
-"""Run the last release's IAM code on this version's identities, and forward calls between the two versions."""
+"""Run the IAM code of releases on this version's identities, and forward calls between the versions.
+
+The third release knows no groups or conditions, and so must deny what depends on them.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,8 @@ import subprocess
 import sys
 import time
 from dataclasses import astuple, replace
+from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 
 import msgpack
@@ -21,39 +26,40 @@ from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.replication import coordinator
 from tests.support.cluster import ROOT
 from tests.support.iam import format_policy
-from tests.support.installation import LAST_RELEASE
+from tests.support.installation import LAST_RELEASE, THIRD_RELEASE
 from tests.support.local_api import open_api
 
 ALLOW = {"Effect": "Allow", "Action": "*", "Resource": "*"}
 OFFICE, ELSEWHERE = Origin("10.0.0.1", True), Origin("10.9.0.1", True)
 IN_OFFICE = {"IpAddress": {"aws:SourceIp": "10.0.0.0/24"}}
 OUTSIDE = {"NotIpAddress": {"aws:SourceIp": "10.0.0.0/24"}}
-MODULES = (
-    "iam/policies",
-    "iam/managed_policies",
-    "iam/signatures",
-    "iam/identities",
-    "manager/replication/coordinator",
-)
+
+
+def import_release(commit, directory):
+    """Return the released modules that decide and forward. They import the rest from this version."""
+    package = directory / f"iam_{commit}"
+    package.mkdir()
+    git, paths = ["git", "-C", ROOT], ["aurora_mysql/iam/", "aurora_mysql/manager/replication/coordinator.py"]
+    for path in subprocess.check_output([*git, "ls-tree", "--name-only", commit, *paths], text=True).split():
+        source = subprocess.check_output([*git, "show", f"{commit}:{path}"], text=True)
+        (package / Path(path).name).write_text(source.replace("aurora_mysql.iam", package.name))
+    sys.path.insert(0, str(directory))
+    try:
+        return SimpleNamespace(
+            **{name: importlib.import_module(f"{package.name}.{name}") for name in ("identities", "coordinator")}
+        )
+    finally:
+        sys.path.remove(str(directory))
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    """Return the released modules that decide and forward. They import the rest from this version."""
-    package = tmp_path_factory.mktemp("released") / "released_iam"
-    package.mkdir()
-    for module in MODULES:
-        source = subprocess.check_output(
-            ["git", "-C", ROOT, "show", f"{LAST_RELEASE}:aurora_mysql/{module}.py"], text=True
-        )
-        (package / f"{module.rpartition('/')[2]}.py").write_text(source.replace("aurora_mysql.iam.", "released_iam."))
-    sys.path.insert(0, str(package.parent))
-    try:
-        return SimpleNamespace(
-            **{n: importlib.import_module(f"released_iam.{n}") for n in ("identities", "coordinator")}
-        )
-    finally:
-        sys.path.remove(str(package.parent))
+def third(tmp_path_factory):
+    return import_release(THIRD_RELEASE, tmp_path_factory.mktemp("released"))
+
+
+@pytest.fixture(scope="module")
+def last(tmp_path_factory):
+    return import_release(LAST_RELEASE, tmp_path_factory.mktemp("released"))
 
 
 @pytest.fixture
@@ -77,10 +83,22 @@ def list_admitted(api, is_admitted):
     return [name for name in ("plain", "allowed", "denied", "member") if is_admitted(api.find_principal(name))]
 
 
-def test_the_release_grants_nothing_that_it_cannot_evaluate(api, released):
-    old = released.identities.Identities(api.manager.document["iam"])
+def test_the_last_release_decides_as_this_version_does(api, last):
+    old = last.identities.Identities(api.manager.document["iam"])
     extracts = (old.extract(CONNECT), api.manager.identities.extract(CONNECT))
-    for reader in (old, *map(released.identities.Identities, extracts)):
+    for reader in (old, *map(last.identities.Identities, extracts), *map(Identities, extracts)):
+        for origin, expected in ((OFFICE, ["plain", "allowed", "denied"]), (ELSEWHERE, ["plain"])):
+            context = describe_request(origin, "r", time.time())
+            assert (
+                list_admitted(api, partial(reader.is_allowed, action=CONNECT, resource="arn:x", context=context))
+                == expected
+            )
+
+
+def test_the_third_release_grants_nothing_that_it_cannot_evaluate(api, third):
+    old = third.identities.Identities(api.manager.document["iam"])
+    extracts = (old.extract(CONNECT), api.manager.identities.extract(CONNECT))
+    for reader in (old, *map(third.identities.Identities, extracts)):
         assert list_admitted(api, lambda user, reader=reader: reader.is_allowed(user, CONNECT, "arn:x")) == ["plain"]
     for extract in extracts:
         new, context = Identities(extract), describe_request(ELSEWHERE, "r", time.time())
@@ -92,19 +110,25 @@ def test_the_release_grants_nothing_that_it_cannot_evaluate(api, released):
     assert not old.may_assume(api.find_principal("plain"), api.manager.document["iam"]["roles"]["job"])
 
 
-def test_the_release_reads_the_longest_policy_with_a_condition(api, released):
+def test_the_third_release_reads_the_longest_policy_with_a_condition(api, third):
     def put(chars):
         text = json.dumps({"Id": "", "Statement": ALLOW | {"Condition": IN_OFFICE}}, separators=(",", ":"))
         text = text.replace('""', f'"{"x" * (chars - len(text))}"')
         return api.try_call("iam:PutUserPolicy", UserName="allowed", PolicyName="own", PolicyDocument=text)
 
     assert [put(MAX_CONDITIONAL_POLICY_CHARS + extra) for extra in (1, 0)] == ["MalformedPolicyDocument", None]
-    assert "allowed" not in released.identities.Identities(api.manager.document["iam"]).extract(CONNECT)["users"]
+    assert "allowed" not in third.identities.Identities(api.manager.document["iam"]).extract(CONNECT)["users"]
 
 
-@pytest.mark.parametrize(("old_follower", "old_leader"), [(False, False), (False, True), (True, False)])
-def test_forwarded_calls(api, released, monkeypatch, old_follower, old_leader):
-    sender, receiver = (released.coordinator if is_old else coordinator for is_old in (old_follower, old_leader))
+@pytest.mark.parametrize(
+    "versions",
+    [("this", "this"), ("this", "last"), ("last", "this"), ("this", "third"), ("third", "this")],
+    ids="-to-".join,
+)
+def test_forwarded_calls(api, third, last, monkeypatch, versions):
+    modules = {"this": coordinator, "last": last.coordinator, "third": third.coordinator}
+    sender, receiver = (modules[version] for version in versions)
+    old_follower, old_leader = (version == "third" for version in versions)
     follower, leader = sender.Coordinator(api.manager, None), receiver.Coordinator(api.manager, None)
     follower._node_dir, leader._node_dir = SimpleNamespace(name="a"), SimpleNamespace(name="b")
     follower._leader_machine, follower._home = "b", SimpleNamespace(token=str)
@@ -119,7 +143,7 @@ def test_forwarded_calls(api, released, monkeypatch, old_follower, old_leader):
         return await leader._handle(*msgpack.unpackb(msgpack.packb(request)))
 
     def is_admitted(user, origin):
-        user = released.identities.Principal(*astuple(user)[:5]) if old_follower else replace(user, origin=origin)
+        user = third.identities.Principal(*astuple(user)[:5]) if old_follower else replace(user, origin=origin)
         try:
             return bool(api.run(follower._forward(user, "iam", "ListUsers", {}))["Users"])
         except ApiError as error:

@@ -1,4 +1,4 @@
-"""A pytest plugin: install the last release, or the working tree, into a directory that a test puts on PYTHONPATH."""
+"""A pytest plugin: install a release, or the working tree, into a directory that a test puts on PYTHONPATH."""
 
 from __future__ import annotations
 
@@ -16,9 +16,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import ROOT
+from tests.support.exhaustive import mark_seeds
 from tests.support.prepare import CRATE, run_prepare
 
-LAST_RELEASE = "0cb672b782e65af7f9a6869894b3d850ed5d55e1"
+LAST_RELEASE = "1cd772db4e60215ad99f83f1721cc64e88c7be7c"
+#: Users may skip a release. Each release costs a build of its core, so only ``--exhaustive`` upgrades from this one.
+THIRD_RELEASE = "0cb672b782e65af7f9a6869894b3d850ed5d55e1"
 _PROJECT_FILES = ("pyproject.toml", "README.md", "aurora_mysql", "replicas")
 MATURIN = Path(sys.executable).with_name("maturin")
 CARGO_HOME = Path(os.environ.get("CARGO_HOME") or Path.home() / ".cargo")
@@ -61,20 +64,28 @@ def lock_build() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(
+    scope="session", params=mark_seeds([LAST_RELEASE, THIRD_RELEASE], default=[LAST_RELEASE]), ids=lambda name: name[:7]
+)
+def release_commit(request: pytest.FixtureRequest) -> str:
+    """Return the commit of each release that the tests upgrade from."""
+    return request.param
+
+
 @pytest.fixture(scope="session")
-def last_release() -> Path:
-    """Return an installation of the last release, which is built once from the repository's history and then kept."""
-    installation = CARGO_TARGET_DIR / "releases" / f"{LAST_RELEASE}-{sys.implementation.cache_tag}"
+def installed_release(release_commit: str) -> Path:
+    """Return an installation of that release, which is built once from the repository's history and then kept."""
+    installation = CARGO_TARGET_DIR / "releases" / f"{release_commit}-{sys.implementation.cache_tag}"
     with lock_build():
         if not installation.exists():
             installation.parent.mkdir(exist_ok=True)
             with tempfile.TemporaryDirectory(dir=installation.parent) as scratch:
-                _build_last_release(Path(scratch)).rename(installation)
+                _build_release(release_commit, Path(scratch)).rename(installation)
     return installation
 
 
-def _build_last_release(scratch: Path) -> Path:
-    archive = subprocess.run(["git", "-C", ROOT, "archive", LAST_RELEASE, *_PROJECT_FILES, "conf"], capture_output=True)
+def _build_release(commit: str, scratch: Path) -> Path:
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit, *_PROJECT_FILES, "conf"], capture_output=True)
     if archive.returncode != 0:
         pytest.skip("needs the repository's history: run git fetch --unshallow")
     source, target = scratch / "source", scratch / "target"
