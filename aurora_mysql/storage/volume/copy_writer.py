@@ -23,7 +23,7 @@ from aurora_mysql.storage.io.runtime import Runtime, Worker
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyState, VolumeOptions
 from aurora_mysql.storage.remote.remote_copy import RemoteCopy
-from aurora_mysql.storage.volume.peers import Peers
+from aurora_mysql.storage.volume.peers import LastCopyError, Peers
 
 log = logging.getLogger(__name__)
 _FILL_BYTES = 1 << 20
@@ -95,6 +95,7 @@ class CopyWriter(ABC, Generic[C]):
         self.batches_missed = 0  # the backlog with which the copy last joined
         self.writing_since_s: float | None = None  # for the batch at the head of the queue
         self._damaged = False
+        self._kept_reason = ""
         self._cluster_id, self._fence = cluster_id, fence
         self.history: EpochHistory | None = None  # the history that this writer has stored on the copy
         self._options, self._owner = options, owner
@@ -340,6 +341,7 @@ class CopyWriter(ABC, Generic[C]):
         except (MissingCopyError, CorruptRecordError, FileNotFoundError):
             damaged = True
         if damaged:
+            self._verify_replaceable()
             first = self._owner.peers.log_start(self.id)
             log.warning("copy %d is being refilled from its peers", self.id)
             self.copy.format(self._cluster_id, EpochHistory(), self._fence, refilling_for=epoch)
@@ -368,6 +370,16 @@ class CopyWriter(ABC, Generic[C]):
             if self._stop:
                 return
         self.state = "ok"
+
+    def _verify_replaceable(self) -> None:
+        """Raise like `Peers.verify_replaceable`, and log each new reason once."""
+        try:
+            self._owner.peers.verify_replaceable(self.copy, self._owner.target_lsn)
+        except LastCopyError as error:
+            if str(error) != self._kept_reason:
+                log.error("%s", error)
+            self._kept_reason = str(error)
+            raise
 
     def _fill(self, scl: int) -> int:
         """Append the records scl+1..VDL from the peers, and return the LSN reached."""

@@ -17,6 +17,10 @@ from aurora_mysql.storage.remote.locator import Copy
 log = logging.getLogger(__name__)
 
 
+class LastCopyError(StorageError):
+    """A damaged copy can't be refilled, because it may have records that the others lack."""
+
+
 class Peer(Protocol):
     """The part of a copy's writer that `Peers` uses."""
 
@@ -115,6 +119,28 @@ class Peers:
             raise StorageError(f"copy {without} waits for {READ_QUORUM} others to be refilled from")
         return min(starts.values())
 
+    def verify_replaceable(self, copy: Copy, last_lsn: int) -> None:
+        """Verify that formatting `copy` loses no record, by reading the retained log up to `last_lsn` from the others.
+
+        Other copies may have unnoticed damage too, or keep only the tail of the log.
+
+        Raises:
+            LastCopyError: it might. StorageError: too few others are live. OSError: a copy can't be read.
+        """
+        history = self._volume.history
+        starts = [name.start_lsn for name in copy.segments(history)]
+        if not starts:
+            return
+        needed_lsn, next_lsn = self._read_truncation()[0], self.log_start(copy.id)
+        # Without tail copies, only a truncation can have removed the records before `next_lsn` from the others.
+        for lsn in sorted({max(start_lsn, needed_lsn) for start_lsn in starts}) if self.has_tail_copies() else ():
+            if lsn < next_lsn and any(copy.read(history, lsn, lsn)):
+                raise LastCopyError(f"copy {copy.id} is kept, because no live copy reaches back to its LSN {lsn}")
+        next_lsn = max(next_lsn, needed_lsn)
+        next_lsn += sum(1 for _ in self.read(next_lsn, last_lsn, copy.id))
+        if next_lsn <= last_lsn:
+            raise LastCopyError(f"copy {copy.id} is kept, because its peers have no readable LSN {next_lsn}")
+
     def verify_no_later_writer(self, without: int) -> None:
         """Verify that no later writer has acknowledged through copy `without`, before it is marked complete.
 
@@ -170,6 +196,11 @@ class Peers:
 
     def truncation_lsn(self) -> int:
         """Return the LSN from which every copy must have the log: the truncation point, or else the first LSN."""
+        recorded_lsn, first_lsn = self._read_truncation()
+        return recorded_lsn or first_lsn
+
+    def _read_truncation(self) -> tuple[int, int]:
+        """Return the truncation point, or 0 if none is recorded, and the first LSN of the live copies."""
         recorded, starts = [self._collected], []
         for writer in self._volume.writers():
             if not writer.live:
@@ -179,7 +210,7 @@ class Peers:
                 starts += [name.start_lsn for name in writer.copy.segments(self._volume.history)[:1]]
             except OSError as error:
                 log.warning("copy %d can't be read: %s", writer.id, error)
-        return max(recorded) or min(starts, default=1)
+        return max(recorded), min(starts, default=1)
 
 
 def _tail_start_lsn(peer: Peer) -> int:

@@ -1,11 +1,12 @@
 """A rate-limited background thread that reads and verifies every record of every copy.
 
 Data that is not read for months can decay unnoticed, on several copies by the time a recovery or refill needs it. A
-damaged copy is withdrawn and refilled from its peers, provided that four others are live.
+damaged copy is withdrawn and refilled from its peers, provided that four others are live and have all its records.
 """
 
 from __future__ import annotations
 
+import errno
 import logging
 from collections.abc import Sequence
 from typing import Protocol
@@ -22,6 +23,8 @@ log = logging.getLogger(__name__)
 #: The rate limit charges at least this much per batch, since small batches have a fixed cost.
 _MIN_BATCH_BYTES = 4096
 _PAUSE_S = 0.01
+#: How disks and file systems report a bad block. Other errors, such as an unreachable machine, say nothing about it.
+_BAD_BLOCK_ERRORS = (errno.EIO, errno.EBADMSG, errno.EUCLEAN, errno.EILSEQ, errno.ENODATA)
 
 
 class ScrubbedCopy(Protocol):
@@ -100,17 +103,23 @@ class Scrubber:
         except CorruptRecordError as error:
             # otherwise the log was truncated meanwhile
             if copy.live and truncation_lsn == self._volume.peers.truncation_lsn():
-                self._report_damage(copy.id, str(error))
+                self._report_damage(copy, str(error))
         except (StorageError, OSError) as error:
-            # One failure may be transient, and the copy's own thread handles that. Two in a row suggest a bad block.
-            self._unreadable[copy.id] = self._unreadable.get(copy.id, 0) + 1
             log.warning("copy %d can't be scrubbed: %s", copy.id, error)
-            if self._unreadable[copy.id] > 1:
-                self._report_damage(copy.id, str(error))
+            if isinstance(error, OSError) and error.errno in _BAD_BLOCK_ERRORS:
+                # One failure may be transient, and the copy's own thread handles that. Two suggest a bad block.
+                self._unreadable[copy.id] = self._unreadable.get(copy.id, 0) + 1
+                if self._unreadable[copy.id] > 1:
+                    self._report_damage(copy, str(error))
 
-    def _report_damage(self, copy: int, reason: str) -> None:
-        if self._volume.try_withdraw(copy, reason):
+    def _report_damage(self, copy: ScrubbedCopy, reason: str) -> None:
+        try:
+            self._volume.peers.verify_replaceable(copy.copy, copy.scl)
+        except (StorageError, OSError) as error:
+            log.error("copy %d is damaged (%s) and can't be repaired yet: %s", copy.id, reason, error)
+            return
+        if self._volume.try_withdraw(copy.id, reason):
             self._damaged += 1
-            self._unreadable.pop(copy, None)
+            self._unreadable.pop(copy.id, None)
         else:
-            log.error("copy %d is damaged (%s) and is repaired when four others are live", copy, reason)
+            log.error("copy %d is damaged (%s) and is repaired when four others are live", copy.id, reason)
