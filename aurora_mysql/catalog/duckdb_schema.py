@@ -7,7 +7,7 @@ logical columns; the applier adds the hidden ones.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -289,9 +289,13 @@ def view_statement(table: Table) -> str:
     return f"CREATE VIEW vol.main.{table.physical_name} AS {view_query(table)}"
 
 
-def view_query(table: Table) -> str:
-    """Return the query for the rows of a table that was altered in place. It also exposes DuckDB's rowid."""
-    items = [f"{quote(stored)} AS {quote(name)}" for name, stored in stored_names(table).items()]
+def view_query(table: Table, constants: Mapping[str, str] | None = None) -> str:
+    """Return the query for the rows of a table that was altered in place. It also exposes DuckDB's rowid.
+
+    `constants` has SQL to select instead of some of the stored columns.
+    """
+    constants = constants or {}
+    items = [f"{constants.get(stored, quote(stored))} AS {quote(name)}" for name, stored in stored_names(table).items()]
     if "rowid" not in table.position:
         items.append("rowid")
     return f"SELECT {', '.join(items)} FROM vol.main.{table.storage_name}"

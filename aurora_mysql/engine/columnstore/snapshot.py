@@ -8,18 +8,19 @@ DuckDB transaction removes it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 import duckdb
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote, view_query
+from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type, quote, view_query
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
+from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID, TemporaryRows
 from aurora_mysql.redo.record import Commit, Row
 
@@ -84,6 +85,29 @@ def remove_overlay(cursor: duckdb.DuckDBPyConnection, table_ids: Iterable[int]) 
             cursor.unregister(f"aurora_ob_{table_id}")
 
 
+class AddedValue(NamedTuple):
+    """The value that ADD COLUMN gave to the existing rows, as DuckDB SQL and as the value of a row."""
+
+    sql: str
+    value: Any
+
+
+def read_added_values(cursor: duckdb.DuckDBPyConnection, table: Table, old: Table) -> dict[str, AddedValue]:
+    """Return by stored name the values of the columns that `table` has gained in place since the definition `old`.
+
+    DuckDB keeps each as its column's default, which no later statement changes. `cursor` must see the newest state.
+    """
+    described = cursor.execute("SELECT name, dflt_value FROM pragma_table_info($1)", [f"vol.main.{table.storage_name}"])
+    defaults, expressions = dict(described.fetchall()), {}
+    for column, name in zip(table.columns, table.stored_columns, strict=True):
+        if name not in old.stored_columns:
+            collation = duckdb_collation(column.type)
+            cast = f"CAST({defaults[name] or 'NULL'} AS {duckdb_type(column.type)})"
+            expressions[name] = f"{cast} COLLATE {collation}" if collation else cast
+    (values,) = fetch_all(cursor.execute(f"SELECT {', '.join(expressions.values())}"))
+    return {name: AddedValue(sql, value) for (name, sql), value in zip(expressions.items(), values, strict=True)}
+
+
 @dataclass(slots=True)
 class Overlay:
     """An installed overlay. It is current while `version` matches those of the write set and the temporary table."""
@@ -120,17 +144,18 @@ class Snapshot:
         """Read a table from another relation, to which `images` must be added."""
         self.sources[table.id], self._images[table.id] = relation, images
 
-    def follow_alter(self, table: Table) -> None:
-        """Make a table readable that was altered in place after the snapshot, unless it has gained a column."""
-        if table.stored is None or table.id in self.sources:
-            return
+    def find_earlier_definition(self, table: Table) -> Table | None:
+        """Return this snapshot's definition of a table that was altered in place later, or None for any other table."""
         same_rows = (old for old in self.catalog.tables_by_id.values() if old.storage_name == table.storage_name)
         old = next(same_rows, None)
-        if old is None or old.is_rebuild or not set(table.stored_columns) <= set(old.stored_columns):
-            return
-        pick = make_picker([old.stored_columns.index(name) for name in table.stored_columns])
-        images = {key: row and pick(row) for key, row in self.images(TableKeys(old)).items()}
-        self.use_source(table, f"({view_query(table)})", images)
+        return None if table.stored is None or old is None or old.is_rebuild else old
+
+    def follow_alter(self, table: Table, old: Table, added: Mapping[str, AddedValue]) -> None:
+        """Make `table` readable from the rows of its earlier definition `old` and the columns `added` since."""
+        names, values = [*old.stored_columns, *added], tuple(one.value for one in added.values())
+        pick = make_picker([names.index(name) for name in table.stored_columns])
+        images = {key: row and pick((*row, *values)) for key, row in self.images(TableKeys(old)).items()}
+        self.use_source(table, f"({view_query(table, {name: one.sql for name, one in added.items()})})", images)
 
     def images(self, keys: TableKeys) -> dict[Key, Row | None]:
         """Return the table's committed rows that are visible in this snapshot but missing from DuckDB."""

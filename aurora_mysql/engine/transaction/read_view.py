@@ -5,9 +5,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+import duckdb
+
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.columnstore.snapshot import Snapshot, reopen_snapshot, restore_table
-from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
+from aurora_mysql.engine.columnstore.snapshot import (
+    AddedValue,
+    Snapshot,
+    read_added_values,
+    reopen_snapshot,
+    restore_table,
+)
+from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 
@@ -97,26 +105,43 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table]) -> Snapsh
     snapshot = await engine.read_views.open(tx.id, await take_view(tx))
     if snapshot is None:
         raise mysql_error(1317)
-    if snapshot.broken:
+    # If DuckDB is ahead of the view, a table may have changed under its earlier id. It is then copied from the reserve,
+    # which needs a DuckDB transaction that knows its definition.
+    if snapshot.broken or (snapshot.newer_tables and any(_lacks_definition(tx, snapshot, one) for one in tables)):
         await asyncio.get_running_loop().run_in_executor(engine.executor, reopen_snapshot, snapshot)
         snapshot.newer_tables = engine.tables_changed_between(snapshot.lsn, snapshot.base_lsn)
     for table in tables:
         if table.id not in snapshot.newer_tables:
-            _require_definition(tx, snapshot, table)
+            await _require_definition(tx, snapshot, table)
         elif table.id not in snapshot.sources:
             await _restore(tx, snapshot, table)
     return snapshot
 
 
-def _require_definition(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
-    """Raise 1412 if `snapshot` is older than the table. A query would find that out too, but break the snapshot."""
-    if (
+def _lacks_definition(tx: Transaction, snapshot: Snapshot, table: Table) -> bool:
+    return (
         table.id not in snapshot.catalog.tables_by_id
+        and table.id not in snapshot.sources
         and tx.engine.row_store.changes.defined_lsn(table.id) > snapshot.base_lsn
-    ):
-        snapshot.follow_alter(table)
-        if table.id not in snapshot.sources:
-            raise mysql_error(1412)
+    )
+
+
+async def _require_definition(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
+    """Make a table readable that was altered in place after `snapshot`, and raise 1412 for any other newer table.
+
+    A query would find that out too, but break the snapshot.
+    """
+    if not _lacks_definition(tx, snapshot, table):
+        return
+    if (old := snapshot.find_earlier_definition(table)) is None:
+        raise mysql_error(1412)
+    added: dict[str, AddedValue] = {}
+    if not set(table.stored_columns) <= set(old.stored_columns):
+        try:
+            added = await with_cursor(tx, lambda cursor: read_added_values(cursor, table, old))
+        except duckdb.CatalogException:  # the table has been dropped meanwhile
+            raise mysql_error(1412) from None
+    snapshot.follow_alter(table, old, added)
 
 
 async def _restore(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
@@ -125,7 +150,7 @@ async def _restore(tx: Transaction, snapshot: Snapshot, table: Table) -> None:
     reserve = views.get_reserve(tx.id)
     if reserve is None or table.id in reserve.newer_tables:
         raise mysql_error(1412)
-    _require_definition(tx, reserve, table)
+    await _require_definition(tx, reserve, table)
     try:
         await call_duckdb(tx, snapshot.cursor, lambda _: restore_table(snapshot, reserve, table))
     finally:
