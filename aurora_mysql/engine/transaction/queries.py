@@ -14,7 +14,8 @@ import duckdb
 
 from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
 from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, quote
-from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.engine.columnstore.snapshot import (
     Overlay,
     QueryResult,
@@ -33,6 +34,7 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.read_view import open_view_snapshot
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream
@@ -330,18 +332,27 @@ async def find_by_columns(
     def find(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
         # The flag is read this late because overlaying the transaction's own rows can set it.
         is_flagged = tx.engine.irregular_values.has_strings(table.id)
-        conditions = []
+        conditions, params = [], []
         for number, (name, value, collation) in enumerate(zip(columns, values, collations, strict=True), 1):
             column = table.columns[table.position[name.lower()]]
             is_irregular = is_flagged or (isinstance(value, str) and has_irregular_chars(value, column.type.collation))
-            conditions.append(match_condition(column, collation, quote(name), f"${number}", is_irregular=is_irregular))
+            wanted, param = _bind_value(column, number, value)
+            conditions.append(match_condition(column, collation, quote(name), wanted, is_irregular=is_irregular))
+            params.append(param)
         names = ", ".join(quote(c.name) for c in table.columns)
         sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
-        cursor.execute(*prepare_query(cursor, sql, [to_duckdb_param(v) for v in values]))
+        cursor.execute(*prepare_query(cursor, sql, params))
         return convert_fetched(cursor.fetchall(), describe(cursor)[1])
 
     async with _reading(tx, [table], latest=True) as cursor:
         return await call_duckdb(tx, cursor, find)
+
+
+def _bind_value(column: Column, number: int, value: Any) -> tuple[str, Any]:
+    """Return the SQL and the value of parameter `number`, which is compared with `column`."""
+    if is_wide(column.type):
+        return f"CAST(${number} AS BIGNUM)", to_bignum(value)
+    return f"${number}", to_duckdb_param(value)
 
 
 @asynccontextmanager
@@ -350,6 +361,9 @@ async def _reading(
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
     engine, began_s = tx.engine, time.monotonic()
     async with _reading_tables(tx, tables, latest) as cursor:
+        for table in tables:
+            if table.id in engine.crashed:  # the applier has marked it since the transaction first used it
+                raise mysql_error(1194, table.name)
         engine.column_store.scans.add_query([engine.table_sizes.get_last_estimate(table) for table in tables])
         for name, relation in (relations or {}).items():
             cursor.register(name, relation)
