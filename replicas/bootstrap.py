@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import itertools
-import json
 import logging
+import math
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import duckdb
 
 from aurora_mysql.engine.columnstore.database import Bootstrap
+from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
@@ -28,8 +30,10 @@ from aurora_mysql.storage.cache.worker import CacheWorker, hydrate
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util import path_checks
+from replicas.checked_file import CheckedFile
 from replicas.checkpointer import IN_PROGRESS_MARKER
-from replicas.unusable import UNUSABLE
+from replicas.rebuild import ReadRedo, RebuildCheck, verify_chunks
+from replicas.unusable import UNUSABLE, UnusableMark, read_mark
 
 log = logging.getLogger(__name__)
 
@@ -39,9 +43,13 @@ _BATCH_COMMITS = 500
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """The instance's own file, a checkpoint, or else an empty file. Unless `is_lazy`, all chunks are read first."""
+    """The instance's own file, a checkpoint, or else an empty file. Unless `is_lazy`, all chunks are read first.
+
+    The own file `is_fallback` when nothing can replace it.
+    """
 
     is_own: bool = False
+    is_fallback: bool = False
     checkpoint: Checkpoint | None = None
     is_lazy: bool = False
 
@@ -60,25 +68,35 @@ async def open_engine(
     checkpoints: CheckpointStore,
     first_lsn: int,
     hydrate_above_bytes: int,
+    vdl: int | None = 0,
     redo: RedoSource | None = None,
-    read_archive: Callable[[int], Iterable[Record]] = lambda _: (),
+    read_archive: ReadRedo = lambda _: (),
 ) -> Engine:
     """Return an engine that can continue with the log, which begins at `first_lsn`.
 
-    A DuckDB file that can't be opened or is older than the log is discarded. A checkpoint larger than
-    `hydrate_above_bytes` is used immediately, and its chunks are fetched later. If that fails, or the file was marked
-    unusable, all chunks are verified first, and a checkpoint that has lost one gives way to an older one.
-    `read_archive` yields the records from an LSN on, for a checkpoint that is older than the log.
+    A DuckDB file that is marked unusable, can't be opened or is older than the log is replaced, but only if a
+    checkpoint and the redo up to `vdl` can rebuild it. `vdl` is None while the volume can't be read.
+
+    A checkpoint larger than `hydrate_above_bytes` is used immediately, and its chunks are fetched later. If that fails,
+    or the file may be damaged, all chunks are verified first, and a checkpoint that has lost one gives way to an older
+    one. `read_archive` yields the records from an LSN up to `vdl`, also those that are older than the log.
 
     Raises:
-        StorageError: if no file or checkpoint reaches the start of the log, or the disk fails.
+        StorageError: if no file or checkpoint reaches the start of the log, or the machine lacks a resource.
     """
-    failed_before = _read_failed_lsns(directory)
-    sources = _list_sources(directory, checkpoints, hydrate_above_bytes)
-    while (source := await asyncio.to_thread(next, sources, None)) is not None:
+    mark = read_mark(directory)
+    last_lsn = max(vdl or 0, first_lsn - 1)
+    check = None if vdl is None else RebuildCheck(checkpoints, read_archive, last_lsn)
+    failed_before = _extend_failed(range(0) if mark is None else mark.failed, last_lsn)
+    sources = _list_sources(directory, mark, checkpoints, hydrate_above_bytes)
+    is_stale = False
+    source = await asyncio.to_thread(next, sources, None)
+    while source is not None:
         file: BlockFile | None = None
         engine: Engine | None = None
         try:
+            if not source.is_own:
+                await asyncio.to_thread(_verify_replacement, directory, source, check, is_stale=is_stale)
             file = await asyncio.to_thread(_open_file, directory, source, checkpoints, options)
             engine = await Engine.open(
                 directory,
@@ -91,49 +109,83 @@ async def open_engine(
             )
             if source.checkpoint is not None and source.checkpoint.redo:
                 await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint)))
-            if not source.is_own and engine.visible_lsn < first_lsn - 1:
+            if (source.is_fallback or not source.is_own) and engine.visible_lsn < first_lsn - 1:
                 await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
             if engine.visible_lsn >= first_lsn - 1:
                 return engine
             log.warning("the %s ends at LSN %d, the log begins at %d", source, engine.visible_lsn, first_lsn)
-        except (duckdb.Error, AuroraError) as error:
+            is_stale = is_stale or source.is_own
+            failure: Exception | None = None
+        except (duckdb.Error, AuroraError, OSError) as error:
             log.warning("the %s can't be used: %s", source, error)
-            if engine is not None and isinstance(engine.failure, UnappliableError):
-                failed_before = engine.failure.lsns
-        except OSError as error:
-            if not source.is_own:
-                raise StorageError(f"the {source} can't be written to {directory}: {error}") from error
-            log.warning("the %s can't be used: %s", source, error)
+            failure = error if engine is None else engine.failure or error
         if engine is not None:
             await engine.close()
         elif file is not None:
             file.close()
+        if failure is not None and (is_resource_shortage(failure) if source.is_own else isinstance(failure, OSError)):
+            raise StorageError(f"the {source} can't be opened in {directory}: {failure}") from failure
+        if isinstance(failure, UnappliableError) and failure.lsns.start >= failed_before.stop:
+            failed_before = _extend_failed(failure.lsns, last_lsn)  # the same source is tried again
+        else:
+            source = await asyncio.to_thread(next, sources, None)
+    if is_reusable(directory / FILE_NAME):
+        log.error("this instance's file is kept, because it may be the last copy of its data")
     raise StorageError(f"the log begins at LSN {first_lsn} and no checkpoint reaches it")
 
 
-def _read_failed_lsns(directory: Path) -> range:
-    try:
-        return range(*json.loads((directory / UNUSABLE).read_text())["failed"])
-    except (OSError, ValueError, KeyError, TypeError):  # no marker, or one from an older version
-        return range(0)
+def _extend_failed(failed: range, last_lsn: int) -> range:
+    """Return all LSNs that the rebuild after a failure replays, so that one rebuild finds every row that fails."""
+    return range(max(failed.stop, last_lsn + 1)) if failed else failed
 
 
-def _list_sources(directory: Path, checkpoints: CheckpointStore, hydrate_above_bytes: int) -> Iterator[_Source]:
-    """Yield the sources to try, in order."""
-    marker = directory / UNUSABLE
-    may_be_lazy = not path_checks.exists(marker)
-    if not may_be_lazy:
-        log.warning("discarding this instance's file: %s", marker.read_text(errors="replace"))
+def _list_sources(
+    directory: Path, mark: UnusableMark | None, checkpoints: CheckpointStore, hydrate_above_bytes: int
+) -> Iterator[_Source]:
+    """Yield the sources to try, in order. Raises StorageError at the end if the checkpoints can't be listed."""
+    if mark is not None:
+        log.warning("rebuilding this instance's file: %s", mark.reason)
     elif is_reusable(directory / FILE_NAME):
         yield _Source(is_own=True)
+    may_fall_back = is_reusable(directory / FILE_NAME) and (mark is None or mark.is_fallback)
+    try:
+        yield from _list_checkpoints(checkpoints, hydrate_above_bytes if mark is None else math.inf)
+        yield _Source()
+    except StorageError as error:
+        if not may_fall_back:
+            raise
+        log.warning("the checkpoints can't be listed: %s", error)
+    if may_fall_back and is_reusable(directory / FILE_NAME):
+        log.warning("trying this instance's file, because it can't be rebuilt")
+        yield _Source(is_own=True, is_fallback=True)
+
+
+def _list_checkpoints(checkpoints: CheckpointStore, lazy_above_bytes: float) -> Iterator[_Source]:
     tried: set[int] = set()
     # List again each time: a publisher may have replaced the checkpoints.
     while (checkpoint := checkpoints.find_newest(lambda one: one.lsn not in tried)) is not None:
-        is_lazy, may_be_lazy = may_be_lazy and checkpoint.size_bytes > hydrate_above_bytes, False
+        is_lazy, lazy_above_bytes = checkpoint.size_bytes > lazy_above_bytes, math.inf
         if not is_lazy:
             tried.add(checkpoint.lsn)
         yield _Source(checkpoint=checkpoint, is_lazy=is_lazy)
-    yield _Source()
+
+
+def _verify_replacement(directory: Path, source: _Source, check: RebuildCheck | None, *, is_stale: bool) -> None:
+    """Raise StorageError if the instance has a complete file that `source` and the redo can't replace.
+
+    A file that `is_stale` is older than the log. It gives way to a large checkpoint whose chunks are merely listed, so
+    that a reader that was down for long serves as soon as a new one.
+    """
+    if not is_reusable(directory / FILE_NAME):
+        return
+    if check is None:
+        raise StorageError("the redo that must follow it can't be read yet")
+    if source.checkpoint is None or not (source.is_lazy and is_stale):
+        check.verify(source.checkpoint)
+    elif check.store.chunks.list_stored().issuperset(source.checkpoint.all_chunks):
+        check.verify_redo(source.checkpoint.lsn)
+    else:
+        raise StorageError("a zone lacks one of its chunks")
 
 
 def _open_file(directory: Path, source: _Source, store: CheckpointStore, options: EngineOptions) -> BlockFile:
@@ -141,12 +193,12 @@ def _open_file(directory: Path, source: _Source, store: CheckpointStore, options
         (directory / IN_PROGRESS_MARKER).unlink(missing_ok=True)
     else:
         _discard(directory)
-    file = BlockFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), options.block_cache_bytes)
+    file = CheckedFile(directory / FILE_NAME, options.root_key, ChunkFetcher(store), options.block_cache_bytes)
     try:
         if (checkpoint := source.checkpoint) is not None:
             store.check_key(checkpoint)
             if not source.is_lazy:
-                _verify_chunks(store, checkpoint.redo)
+                verify_chunks(store, checkpoint.redo)
             if checkpoint.chunks:
                 _start_from(file, checkpoint, store, is_lazy=source.is_lazy)
         CacheWorker(file, store).start()
@@ -171,14 +223,8 @@ def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore,
         log.info("restored the checkpoint at LSN %d", checkpoint.lsn)
         return
     if not is_lazy:
-        _verify_chunks(store, checkpoint.chunks)
+        verify_chunks(store, checkpoint.chunks)  # while another checkpoint can still be chosen
     log.info("hydrating the checkpoint at LSN %d, %d bytes", checkpoint.lsn, checkpoint.size_bytes)
-
-
-def _verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
-    """Raise StorageError if a chunk is lost, while another checkpoint can still be chosen."""
-    for _ in store.chunks.get_all(names):
-        pass
 
 
 def _read_until(records: Iterable[Record], lsn: int) -> Iterator[Commit]:
@@ -202,6 +248,8 @@ def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
 def _discard(directory: Path) -> None:
     """Remove the DuckDB file, its auxiliary and temporary files, the row store, and finally the marker files."""
     directory.mkdir(parents=True, exist_ok=True)
+    with suppress(FileNotFoundError, PermissionError), (directory / FILE_NAME).open("rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)  # fails while another process uses the file
     if path_checks.exists(directory / ROW_STORE_NAME):
         log.warning("the row store's file is discarded: the DuckDB file from which it was loaded is replaced")
     for path in [*directory.glob(FILE_NAME + "*"), directory / IN_PROGRESS_MARKER, directory / ROW_STORE_NAME]:

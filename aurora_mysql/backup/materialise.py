@@ -56,7 +56,8 @@ def materialise(
         store_file, threads=threads, memory_limit_bytes=memory_bytes, bootstrap=bootstrap, root=root
     )
     try:
-        applier = Applier(column_store)
+        # The file is new, so only the row can be at fault if one is rejected.
+        applier = Applier(column_store, failed_before=range(sys.maxsize))
         for batch in _batches(_commits(state)):
             applier.apply(batch, None)
         applier.checkpoint()
@@ -109,9 +110,7 @@ class RestoredFile:
         Raises:
             StorageError: if the table is marked as crashed, and may therefore lack rows.
         """
-        marked = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'crashed_tables'").fetchall()
-        if marked and table.id in decode_crashed_ids(bytes(marked[0][0])):
-            raise StorageError(f"{table.database}.{table.name} is marked as crashed")
+        self._refuse_crashed(table)
         names = ", ".join(quote(column.name) for column in table.columns)
         cursor = self._connection.cursor()
         cursor.execute("USE vol")
@@ -121,6 +120,8 @@ class RestoredFile:
             yield convert_fetched(rows, types)
 
     def look_up(self, table: Table, keys: Sequence[Key]) -> Iterator[Row]:
+        """Yield the rows of `table` that have one of the `keys`. Raises like :meth:`rows`."""
+        self._refuse_crashed(table)
         layout = ArrowLayout(table)
         names = ", ".join(f"t.{quote(column.name)}" for column in table.columns)
         match = " AND ".join(f"t.{quote(name)} = k.k{number}" for number, name in enumerate(layout.key_names))
@@ -133,6 +134,11 @@ class RestoredFile:
                 )
             )
             self._connection.unregister("wanted_keys")
+
+    def _refuse_crashed(self, table: Table) -> None:
+        marked = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'crashed_tables'").fetchall()
+        if marked and table.id in decode_crashed_ids(bytes(marked[0][0])):
+            raise StorageError(f"{table.database}.{table.name} is marked as crashed")
 
     def close(self) -> None:
         self._connection.close()

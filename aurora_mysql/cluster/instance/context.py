@@ -6,8 +6,10 @@ import asyncio
 import logging
 import os
 import time
+from collections.abc import Iterator
 from typing import NoReturn
 
+from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.cluster.instance.gc_tuning import GarbageCollector
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
@@ -17,6 +19,7 @@ from aurora_mysql.cluster.state.managed_overrides import BACKUP, RESOURCES, appl
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import (
     ConfigError,
@@ -30,11 +33,13 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.storage.checkpoints.retention import Retention, log_floor_lsn
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.io.faults import FaultInjector
-from aurora_mysql.storage.quorum.layout import default_layout
+from aurora_mysql.storage.quorum.layout import Record, default_layout
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.redaction import redact
+from replicas.checked_file import DamagedBlock
 from replicas.lag import LagMeter
+from replicas.rebuild import RebuildCheck
 from replicas.receiver import Receiver
 from replicas.unusable import mark_unusable
 
@@ -158,12 +163,23 @@ class InstanceContext:
         needed_lsn = None if self.replication is None else self.replication.binlog.needed_lsn
         return None if needed_lsn is None else max(needed_lsn, await asyncio.to_thread(self._log_floor))
 
+    def _read_redo(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+        """Yield the durable records in the range from the volume or the archive, up to the first that is missing."""
+        reader = self.volume_reader
+        return read_with_archive(reader.read, reader.first_lsn, self.checkpoints.archive, from_lsn, to_lsn)
+
+    def _verify_repair(self, block: DamagedBlock) -> None:
+        """Raise StorageError unless a checkpoint and the redo can replace the damaged file. This blocks."""
+        vdl = max(self.volume_reader.last_known_vdl(), self.engine.visible_lsn)
+        RebuildCheck(self.checkpoints, lambda lsn: self._read_redo(lsn, vdl), vdl).verify_repair(block)
+
     def _on_engine_failure(self, error: Exception) -> None:
-        """Exit because the engine has failed. The next start rebuilds from a checkpoint and the log."""
+        """Exit because the engine has failed. If its file may be at fault, the next start tries to rebuild it."""
         log.error("the engine failed: %s", error)
-        reason = str(error) if self.root is None else str(redact(error))
-        failed = error.lsns if isinstance(error, UnappliableError) else range(0)
-        mark_unusable(self.directory.instance(self.spec.id), reason, failed)
+        if not is_resource_shortage(error):
+            reason = str(error) if self.root is None else str(redact(error))
+            failed = error.lsns if isinstance(error, UnappliableError) else range(0)
+            mark_unusable(self.directory.instance(self.spec.id), reason, failed, is_fallback=True)
         self._exit_now(EXIT_FAILED)
 
     def _on_redo_lost(self, reason: str) -> None:

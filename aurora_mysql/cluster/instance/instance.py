@@ -14,12 +14,12 @@ from typing import Any
 
 from setproctitle import getproctitle, setproctitle
 
-from aurora_mysql.backup.archived_redo import read_with_archive
 from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
 from aurora_mysql.cluster.instance.context import EXIT_FAILED, EXIT_FENCED, InstanceContext
 from aurora_mysql.cluster.instance.custom_endpoints import CustomListeners
+from aurora_mysql.cluster.instance.damaged_file import DamageWatch
 from aurora_mysql.cluster.instance.endpoints import EndpointListeners
 from aurora_mysql.cluster.instance.full_disk import DiskSpaceReclaimer
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
@@ -65,6 +65,7 @@ from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
 from replicas.catch_up import wait_until_caught_up
+from replicas.checked_file import CheckedFile
 from replicas.checkpointer import Checkpointer
 from replicas.receiver import Receiver
 from replicas.warm_up import wait_until_warm
@@ -95,6 +96,7 @@ class Instance(InstanceContext):
         self._multi_node = MultiNodeState(self)
         self._routing = InstanceRouting(self)
         self._checkpointer: Checkpointer | None = None
+        self._damage_watch: DamageWatch | None = None
         self._read_server: ReadServer | None = None
         self._parameters: GroupParameters | None = None
         self._backtrack_runner = BacktrackRunner(self, self._role)
@@ -223,7 +225,8 @@ class Instance(InstanceContext):
     async def _start(self) -> None:
         config, postgresql = self.config, self._postgresql_factory
         reader = self.volume_reader
-        first_lsn, vdl = await asyncio.to_thread(_read_log_range, reader)
+        first_lsn, known_vdl = await asyncio.to_thread(_read_log_range, reader)
+        vdl = known_vdl or 0
         options = EngineOptions(
             duckdb_threads=config.duckdb_threads,
             memory_limit_bytes=config.memory_limit_bytes,
@@ -246,14 +249,15 @@ class Instance(InstanceContext):
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
             redo=RedoSource(self.state.cluster_id, reader.read),
-            read_archive=lambda lsn: read_with_archive(
-                reader.read, reader.first_lsn, self.checkpoints.archive, lsn, vdl
-            ),
+            vdl=known_vdl,
+            read_archive=lambda lsn: self._read_redo(lsn, vdl),
         )
         engine.on_failure = self._on_engine_failure
         if engine.failure is not None:
             self._on_engine_failure(engine.failure)
         self._engine = engine
+        assert isinstance(engine.column_store.file, CheckedFile)
+        self._damage_watch = DamageWatch(engine.column_store.file, self._verify_repair, self._on_engine_failure)
         self._checkpointer = Checkpointer(engine, self.checkpoints)
         self.receiver = Receiver(
             engine,
@@ -305,8 +309,9 @@ class Instance(InstanceContext):
     async def _stop(self) -> None:
         """Drain, close sessions, checkpoint, close the volume."""
         self._status = "stopping"
-        if self._checkpointer is not None:
-            self._checkpointer.stop()
+        for service in (self._checkpointer, self._damage_watch):
+            if service is not None:
+                service.stop()
         async with self._role_lock:
             if self._server is not None:
                 await self._server.drain(self.config.drain_timeout_s)
@@ -530,10 +535,10 @@ class Instance(InstanceContext):
         return {"kept_lsn": kept_lsn, "data_bytes": await self.data_bytes()}
 
 
-def _read_log_range(reader: VolumeReader) -> tuple[int, int]:
-    """Return the log's first LSN and a durable LSN; without a read quorum, the values that require nothing."""
+def _read_log_range(reader: VolumeReader) -> tuple[int, int | None]:
+    """Return the log's first LSN and a durable LSN; without a read quorum, 1 and None."""
     try:
         return reader.first_lsn(), reader.last_known_vdl()
     except StorageError as error:
         log.warning("the volume can't be read yet: %s", error)
-        return 1, 0
+        return 1, None

@@ -1,8 +1,8 @@
 """Tables that are marked as crashed because DuckDB rejects a logged row.
 
 All instances apply the same log, so such a row would stop each of them at every start. On the first failure an instance
-exits and rebuilds its file, which may be at fault. If the same redo fails again, the table is marked as crashed (error
-1194) until DROP or TRUNCATE, and other tables keep working.
+exits and rebuilds its file, which may be at fault. Each table whose redo fails during that rebuild is marked as crashed
+(error 1194) until DROP or TRUNCATE, and other tables keep working.
 
 Schema changes don't need this, because they are tried before they are logged.
 """
@@ -22,6 +22,7 @@ _SYSTEM_ERRORS = (
     duckdb.InternalException,
     duckdb.InterruptException,
     duckdb.ConnectionException,
+    duckdb.SerializationException,
     MemoryError,
     OSError,
 )
@@ -36,12 +37,12 @@ class CrashedTables:
     """The set of crashed tables. The applier thread replaces `ids` atomically, so any thread may read it."""
 
     def __init__(self, packed: bytes | None, failed_before: range) -> None:
-        """`failed_before` has the LSNs of the redo that made the instance exit last time."""
+        """`failed_before` has the LSNs that are replayed after a failure, for which the file can't be at fault."""
         self.ids = decode_crashed_ids(packed)
         self._failed_before = failed_before
 
     def should_mark_crashed(self, error: Exception, lsns: range) -> bool:
-        """Return True if this redo has failed before and `error` can be blamed on a row."""
+        """Return True if this redo is replayed after a failure and `error` can be blamed on a row."""
         again = max(lsns.start, self._failed_before.start) < min(lsns.stop, self._failed_before.stop)
         return again and not isinstance(error, _SYSTEM_ERRORS) and find_file_failure(error) is None
 

@@ -70,7 +70,14 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         self._spill_key = None if root is None else RootKey.generate()
 
     def open(self, path: str, mode: str = "rb", **_: Any) -> _Handle:
-        file = _path(path)
+        try:
+            return self._open_handle(_path(path), mode)
+        except FileNotFoundError:
+            raise  # DuckDB expects this for an optional file
+        except OSError as error:
+            raise FileAccessError(error) from None
+
+    def _open_handle(self, file: Path, mode: str) -> _Handle:
         if self._database is not None and file == self._database[0]:
             return _Handle(self._database[1], closes=False)
         writable = mode != "rb"
@@ -128,7 +135,10 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         return datetime.datetime.fromtimestamp(_path(path).stat().st_mtime, datetime.UTC)
 
     def mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:
-        _path(path).mkdir(parents=create_parents, exist_ok=True)
+        try:
+            _path(path).mkdir(parents=create_parents, exist_ok=True)
+        except OSError as error:
+            raise FileAccessError(error) from None
 
     def rm(self, path: str, **_: Any) -> None:
         _path(path).unlink()
@@ -170,7 +180,7 @@ class _Handle:
         try:
             data = self._file.read(size, position)
         except (OSError, StorageError) as error:
-            raise FileAccessError(str(error)) from None
+            raise FileAccessError(error) from None
         self._positions[threading.get_ident()] = position + len(data)
         return data
 
@@ -179,12 +189,15 @@ class _Handle:
         try:
             written = self._file.write(data, position)
         except (OSError, StorageError) as error:
-            raise FileAccessError(str(error)) from None
+            raise FileAccessError(error) from None
         self._positions[threading.get_ident()] = position + written
         return written
 
     def flush(self) -> None:
-        self._file.sync()
+        try:
+            self._file.sync()
+        except OSError as error:
+            raise FileAccessError(error) from None
 
     def close(self) -> None:
         self.closed = True

@@ -1,0 +1,64 @@
+"""Finds out whether an instance's DuckDB file can be rebuilt. If it can't, it may be the last copy of the data."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from aurora_mysql.errors import StorageError
+from aurora_mysql.storage.cache.fetcher import ChunkFetcher, StoredFile
+from aurora_mysql.storage.cache.geometry import BLOCK_BYTES
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.quorum.layout import Record
+from replicas.checked_file import DamagedBlock
+
+log = logging.getLogger(__name__)
+
+#: Yields the durable records from an LSN on, from the volume or the archive, up to the first that is missing.
+ReadRedo = Callable[[int], Iterable[Record]]
+
+
+@dataclass(frozen=True, slots=True)
+class RebuildCheck:
+    """Reads what a rebuild up to `last_lsn` needs. Methods block, and raise StorageError if something is missing."""
+
+    store: CheckpointStore
+    read_redo: ReadRedo
+    last_lsn: int
+
+    def verify(self, checkpoint: Checkpoint | None) -> None:
+        """Read `checkpoint`, which is None for the empty database, and the redo after it."""
+        self.verify_redo(0 if checkpoint is None else checkpoint.lsn)
+        if checkpoint is not None:
+            self.store.check_key(checkpoint)
+            verify_chunks(self.store, checkpoint.all_chunks)
+
+    def verify_redo(self, after_lsn: int) -> None:
+        next_lsn = after_lsn + 1
+        for record in self.read_redo(next_lsn) if next_lsn <= self.last_lsn else ():
+            if record.lsn != next_lsn:
+                break
+            next_lsn += 1
+        if next_lsn <= self.last_lsn:
+            raise StorageError(f"the redo has no readable record {next_lsn}")
+
+    def verify_repair(self, block: DamagedBlock) -> None:
+        """Check that the next start would replace the file with one that lacks the damaged `block`."""
+        for checkpoint in self.store.all():
+            try:
+                self.verify(checkpoint)
+            except StorageError as error:
+                log.warning("the checkpoint at LSN %d can't be used: %s", checkpoint.lsn, error)
+                continue
+            stored = StoredFile(ChunkFetcher(self.store), checkpoint.chunks, checkpoint.size_bytes)
+            if block.data and stored.read(BLOCK_BYTES, block.offset) == block.data:
+                raise StorageError(f"the checkpoint at LSN {checkpoint.lsn} has the same damage")
+            return
+        self.verify(None)
+
+
+def verify_chunks(store: CheckpointStore, names: Iterable[str]) -> None:
+    """Read the chunks. Raises StorageError if one is lost or unavailable."""
+    for _ in store.chunks.get_all(names):
+        pass
