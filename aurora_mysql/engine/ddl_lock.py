@@ -21,6 +21,10 @@ _LOCK_WAIT_TIMEOUT = 1205
 _Name = tuple[str, str]
 
 
+def holds_ddl_lock(engine: EngineState, ctx: ClientSession) -> bool:
+    return any(session_id == ctx.session_id for session_id, _ in engine.locks.native.list_holders(_RESOURCE))
+
+
 class AlterTurn:
     """The turn of one ALTER TABLE. `has_table` says that other sessions can't use the table."""
 
@@ -75,7 +79,7 @@ class DdlLock:
         self, ctx: ClientSession, names: Sequence[_Name], later_names: Sequence[_Name], timeout_s: float
     ) -> AsyncIterator[None]:
         """Run :meth:`hold` for the tables that have these names, and keep the locks while the names change hands."""
-        engine = self._engine
+        engine, sources = self._engine, set(names)
 
         def list_unlocked(owner: LockOwner) -> list[Table]:
             groups = ([t for name in group if (t := engine.catalog.tables.get(name))] for group in (names, later_names))
@@ -93,9 +97,13 @@ class DdlLock:
                 elif self._owner is owner:
                     self._release(owner)
                 else:
-                    # A name that is only a target is taken whether or not LOCK TABLES has it.
-                    is_source = (tables[0].database, tables[0].name) in names
-                    await self._lock_table(owner, ctx, tables[0], timeout_s, checks_lock_tables=is_source)
+                    catalog = engine.catalog
+                    for table in tables:
+                        # A name that is only a target is taken whether or not LOCK TABLES has it.
+                        is_source = (table.database, table.name) in sources
+                        await self._lock_table(owner, ctx, table, timeout_s, checks_lock_tables=is_source)
+                        if engine.catalog is not catalog:
+                            break
             yield
 
     @asynccontextmanager

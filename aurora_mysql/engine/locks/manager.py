@@ -9,6 +9,7 @@
 | `("t", table id)`, `("m", table id)` | A table's rows, and its definition |
 | `("q", table id)` | A turn among the statements that read the table and then insert into it |
 | `("schema", table id)` | A turn among the schema changes of one table |
+| `("schema", database)`, `("schema", database, name)` | The name of a database, and of a new table or view |
 | `("n", name)`, `("global",)`, `("schema",)` | GET_LOCK, the global read lock, and a turn among schema changes |
 """
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
@@ -13,6 +14,7 @@ from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsuppo
 from aurora_mysql.sql.ddl.alter_definition import AlteredTable, alter_definition
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import expand_functional_keys
+from aurora_mysql.sql.ddl.name_locks import reserve_names
 from aurora_mysql.sql.ddl.partitions.alter import alter_partitions
 from aurora_mysql.sql.ddl.partitions.copy import try_copy_partitions
 from aurora_mysql.sql.ddl.partitions.exchange import exchange_partition
@@ -45,6 +47,13 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
     temporary = find_temporary_table(run, (spec.database, spec.name))
     if temporary is not None:
         return await alter_temporary(run, temporary, spec)
+    schema = run.resolve_schema(spec.database)
+    targets = [(a.target[0] or schema, a.target[1]) for a in spec.actions if a.kind == "rename table"]
+    async with reserve_names(run.engine, run.ctx, [schema], targets) if targets else nullcontext():
+        return await _alter_stored(run, spec)
+
+
+async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
     engine, table = run.engine, run.get_table(spec.database, spec.name)
     async with engine.with_alter_turn(run.ctx, table) as turn:
         if table.id in engine.crashed:
@@ -71,9 +80,9 @@ async def _alter_partitions(
     if not blocks and await try_copy_partitions(run, turn, table, action):
         return Ok() if action.kind == "EXCHANGE" else Ok(info="Records: 0  Duplicates: 0  Warnings: 0")
     if action.kind == "EXCHANGE":
-        return await exchange_partition(run, table, action)
-    async with run.engine.with_table_exclusive(run.ctx, [table]):
-        return await alter_partitions(run, table, action)
+        return await exchange_partition(run, turn, table, action)
+    await turn.lock_table()
+    return await alter_partitions(run, table, action)
 
 
 async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> int:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.ddl import tables
+from aurora_mysql.sql.ddl import databases, tables
 from aurora_mysql.sql.ddl.alter import alter_table
 from aurora_mysql.sql.ddl.plan import Action, DdlPlan
 from aurora_mysql.sql.ddl.temporary import create_temporary, drop_temporary
@@ -101,7 +101,7 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         name = cur.expect_ident()
         charset, collation = _parse_database_options(cur)
         plan_ctx.require("CREATE", name)
-        return DdlPlan(plan_ctx, lambda run: tables.create_database(run, name, if_not_exists, charset, collation))
+        return DdlPlan(plan_ctx, lambda run: databases.create_database(run, name, if_not_exists, charset, collation))
     if cur.accept_word("TEMPORARY"):
         cur.expect_word("TABLE")
         spec = _parse_table(cur, plan_ctx)
@@ -174,7 +174,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         )
         charset, collation = _parse_database_options(cur)
         plan_ctx.require("ALTER", name or plan_ctx.database)
-        return DdlPlan(plan_ctx, lambda run: tables.alter_database(run, name, charset, collation))
+        return DdlPlan(plan_ctx, lambda run: databases.alter_database(run, name, charset, collation))
     if cur.accept_word("TABLE"):
         spec = parse_alter_table(cur)
         plan_ctx.require_on_table("ALTER", spec.database or plan_ctx.database, spec.name)
@@ -205,7 +205,7 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         name = cur.expect_ident()
         cur.expect_end()
         plan_ctx.require("DROP", name)
-        action = lambda run: tables.drop_database(run, name, if_exists)  # noqa: E731
+        action = lambda run: databases.drop_database(run, name, if_exists)  # noqa: E731
         return DdlPlan(plan_ctx, action)
     temporary = cur.accept_word("TEMPORARY")
     if cur.accept_any("TABLE", "TABLES"):

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import datetime as dt
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Creation, Database, Table
@@ -16,6 +17,7 @@ from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.ddl.name_locks import reserve_names
 from aurora_mysql.sql.lower_duckdb.parameters import statement_time
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 
@@ -87,6 +89,27 @@ class DdlRun:
         if self.services.variables.get("transaction_read_only", self.ctx):
             raise mysql_error(1792)
 
+    @asynccontextmanager
+    async def lock_schema(
+        self,
+        *databases: str,
+        tables: Sequence[tuple[str, str]] = (),
+        new_names: Collection[tuple[str, str]] = (),
+    ) -> AsyncIterator[None]:
+        """Keep other sessions from changing `catalog`, and from using the tables that have the names in `tables`.
+
+        It first waits for a DROP DATABASE of `databases`, and for the statements that are creating `new_names`. The
+        catalog may change during the waits, so a statement reads it only inside the block.
+        """
+        engine, ctx = self.engine, self.ctx
+        async with (
+            reserve_names(engine, ctx, [self.resolve_schema(name) for name in databases], new_names),
+            engine.with_names_exclusive(ctx, tables, ())
+            if ctx.draft is None
+            else engine.with_table_exclusive(ctx, [table for name in tables if (table := self.catalog.table(*name))]),
+        ):
+            yield
+
     async def commit(
         self,
         delta: CatalogDelta,
@@ -94,6 +117,7 @@ class DdlRun:
         lock: Sequence[Table] = (),
         changes: Sequence[TableChange] = (),
     ) -> None:
+        """Commit a change. Since it read the definitions behind `delta`, the caller has held the locks on them."""
         self.refuse_read_only()
         ctx = self.ctx
         delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)

@@ -1,20 +1,22 @@
-"""Execute CREATE, DROP, TRUNCATE and RENAME TABLE, and CREATE, ALTER and DROP DATABASE."""
+"""Execute CREATE, DROP, TRUNCATE and RENAME TABLE."""
 
 from __future__ import annotations
 
 import asyncio
 import dataclasses
 import time
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 
-from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database, ForeignKey, Table
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table, Trigger
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.ddl.functional_indexes import add_functional_columns
+from aurora_mysql.sql.ddl.name_locks import reserve_names
 from aurora_mysql.sql.ddl.partitions.alter import apply_partitioning
 from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
 from aurora_mysql.sql.ddl.populate import (
@@ -27,7 +29,6 @@ from aurora_mysql.sql.ddl.populate import (
 from aurora_mysql.sql.ddl.session_rules import (
     add_generated_key,
     apply_implicit_timestamps,
-    get_server_charset,
     require_primary_key,
     substitute_engine,
 )
@@ -44,85 +45,141 @@ THREAD_PARTS_THRESHOLD = 100
 
 
 async def create_table(run: DdlRun, spec: TableSpec) -> Result:
-    selected = None
-    async with run.engine.with_table_exclusive(run.ctx, ()):
-        catalog = run.catalog
-        if spec.if_not_exists and run.services.system_tables.find(run.resolve_schema(spec.database), spec.name):
-            # Full dumps run CREATE TABLE IF NOT EXISTS for mysql.general_log and mysql.slow_log.
-            return await ok_with_note(run, 1050, spec.name)
-        database = run.get_writable_schema(spec.database)
-        key = (database.name, spec.name)
-        if key in catalog.tables or key in catalog.views:
-            if spec.if_not_exists:
+    key = (run.resolve_schema(spec.database), spec.name)
+    async with reserve_names(run.engine, run.ctx, (), [key]):
+        if spec.select:
+            return await _create_from_select(run, spec)
+        async with run.engine.with_table_exclusive(run.ctx, ()):
+            if _is_skipped(run, spec):
                 return await ok_with_note(run, 1050, spec.name)
-            raise mysql_error(1050, spec.name)
-        if spec.like is not None:
-            source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
-            table = dataclasses.replace(build_table_like(source, database.name, spec.name, catalog), temporary=False)
-        else:
-            substitute_engine(run, spec.options)
-            apply_implicit_timestamps(run, spec.columns)
-            if spec.select:
-                selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
-                spec = add_selected_columns(spec, selected)
-            keep_text_defaults(run, spec.columns)
-            spec = add_functional_columns(run, add_generated_key(run, spec), database)
-            build = partial(build_table, spec, database, catalog, run.zone, fk_checked=run.foreign_key_checks)
-            table = await asyncio.to_thread(build) if spec.definition_count > THREAD_PARTS_THRESHOLD else build()
-            refuse_zero_defaults(run, table.columns)
-            warn_about_missing_srids(run, table)
-            if spec.partitioning is not None:
-                table = await apply_partitioning(run, table, spec.partitioning)
-        require_primary_key(run, table)
-        warn_about_definition(run, spec.options, table)
-        delta = CatalogDelta(tables={key: table}, next_table_id=table.id + 1)
-        parents = [p for fk in table.foreign_keys if (p := catalog.table(fk.ref_database, fk.ref_table)) is not None]
-        if selected is None:
-            await run.commit(delta, create_table_statements(table), parents)
-            return Ok()
-        async with open_scratch_table(run, table) as rows:
-            result, columns = await insert_selected(run, spec, rows, selected, columns=True)
-            table = dataclasses.replace(table, auto_increment=run.engine.auto_increment.peek(rows.table))
-            delta = dataclasses.replace(delta, tables={key: table})
-            await run.commit(
-                delta, create_table_statements(table), parents, changes=to_table_changes(rows, columns, table)
+            if spec.like is None:
+                substitute_engine(run, spec.options)
+                apply_implicit_timestamps(run, spec.columns)
+            table, _ = await _define_table(run, spec)
+            await _commit_new_table(run, table)
+    return Ok()
+
+
+async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
+    """Run the query and convert its rows without the DDL lock, which every other schema change needs."""
+    engine, ctx = run.engine, run.ctx
+    engine.check_write(ctx)
+    if _is_skipped(run, spec):
+        return await ok_with_note(run, 1050, spec.name)
+    substitute_engine(run, spec.options)
+    apply_implicit_timestamps(run, spec.columns)
+    selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
+    catalog = run.catalog
+    table, spec = await _define_table(run, add_selected_columns(spec, selected))
+    async with AsyncExitStack() as stack:
+        for parent in sorted(_list_parents(run, table), key=lambda parent: parent.id):
+            await (await stack.enter_async_context(engine.with_alter_turn(ctx, parent))).lock_table()
+        rows = await stack.enter_async_context(open_scratch_table(run, table))
+        result, columns = await insert_selected(run, spec, rows, selected, columns=True)
+        async with engine.with_table_exclusive(ctx, ()):
+            if _is_skipped(run, spec):
+                return await ok_with_note(run, 1050, spec.name)
+            if run.catalog is not catalog:
+                await _build_table(run, spec)  # another table may have taken the name of a constraint
+            table = dataclasses.replace(
+                table.with_new_storage(run.catalog.next_table_id), auto_increment=engine.auto_increment.peek(rows.table)
             )
-        return result
+            await _commit_new_table(run, table, to_table_changes(rows, columns, table))
+    return result
+
+
+def _is_skipped(run: DdlRun, spec: TableSpec) -> bool:
+    """Return True if the name is taken and the statement has IF NOT EXISTS. Raises 1049 and 1050."""
+    if spec.if_not_exists and run.services.system_tables.find(run.resolve_schema(spec.database), spec.name):
+        return True  # full dumps run CREATE TABLE IF NOT EXISTS for mysql.general_log and mysql.slow_log
+    key = (run.get_writable_schema(spec.database).name, spec.name)
+    is_taken = key in run.catalog.tables or key in run.catalog.views
+    if is_taken and not spec.if_not_exists:
+        raise mysql_error(1050, spec.name)
+    return is_taken
+
+
+async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]:
+    """Validate the definition and warn about it. Return the table, and `spec` with its implicit columns."""
+    database = run.get_writable_schema(spec.database)
+    if spec.like is not None:
+        source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
+        table = dataclasses.replace(build_table_like(source, database.name, spec.name, run.catalog), temporary=False)
+    else:
+        keep_text_defaults(run, spec.columns)
+        spec = add_functional_columns(run, add_generated_key(run, spec), database)
+        table = await _build_table(run, spec)
+        refuse_zero_defaults(run, table.columns)
+        warn_about_missing_srids(run, table)
+        if spec.partitioning is not None:
+            table = await apply_partitioning(run, table, spec.partitioning)
+    require_primary_key(run, table)
+    warn_about_definition(run, spec.options, table)
+    return table, spec
+
+
+async def _build_table(run: DdlRun, spec: TableSpec) -> Table:
+    database = run.get_writable_schema(spec.database)
+    build = partial(build_table, spec, database, run.catalog, run.zone, fk_checked=run.foreign_key_checks)
+    return await asyncio.to_thread(build) if spec.definition_count > THREAD_PARTS_THRESHOLD else build()
+
+
+def _list_parents(run: DdlRun, table: Table) -> list[Table]:
+    parents = (run.catalog.table(fk.ref_database, fk.ref_table) for fk in table.foreign_keys)
+    return [parent for parent in parents if parent is not None]
+
+
+async def _commit_new_table(run: DdlRun, table: Table, changes: Sequence[TableChange] = ()) -> None:
+    key = (table.database, table.name)
+    delta = CatalogDelta(tables={key: table}, triggers=_remove_triggers(run.catalog, [key]), next_table_id=table.id + 1)
+    await run.commit(delta, create_table_statements(table), _list_parents(run, table), changes)
+
+
+def _remove_triggers(catalog: Catalog, tables: Iterable[Name]) -> dict[Name, Trigger | None]:
+    """Return the changes that drop the triggers of these tables.
+
+    A free name may have some too, because earlier releases could keep a trigger when they dropped its table.
+    """
+    return {(t.database, t.name): None for key in tables for t in catalog.triggers_of.get(key, ())}
 
 
 async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Result:
-    existing: list[Table] = []
-    missing: list[Name] = []
-    temporary: list[Name] = []
-    catalog = run.catalog
-    for database, name in names:
-        schema = run.resolve_schema(database)
-        if (schema, name) in run.ctx.temporary.tables:
-            temporary.append((schema, name))
-            continue
-        if schema.lower() in SYSTEM_SCHEMAS:
-            run.get_writable_schema(schema)
-        table = catalog.table(schema, name)
-        if table is None:
-            missing.append((schema, name))
-        elif table not in existing:
-            existing.append(table)
-        else:
-            raise mysql_error(1066, name)
-    missing_names = [f"{schema}.{name}" for schema, name in missing]
-    if missing and not if_exists:
-        raise mysql_error(1051, ",".join(missing_names))
-    for name in missing_names:
-        await ok_with_note(run, 1051, name)
+    keys = [(run.resolve_schema(database), name) for database, name in names]
+    temporary = [key for key in keys if key in run.ctx.temporary.tables]
+    stored = [key for key in keys if key not in run.ctx.temporary.tables]
+    tables, missing = _find_tables_to_drop(run, stored, if_exists)
+    if tables:  # temporary tables need no lock, and can be dropped on a reader
+        async with run.lock_schema(tables=stored):
+            tables, missing = _find_tables_to_drop(run, stored, if_exists)
+            if dropped := [(table.database, table.name) for table in tables]:
+                delta = CatalogDelta(tables=dict.fromkeys(dropped), triggers=_remove_triggers(run.catalog, dropped))
+                await run.commit(delta, drop_table_statements(tables), tables)
+    # This comes last, because a repeated statement would drop the tables that the temporary ones hide.
     for key in temporary:
         run.ctx.temporary.remove(key)
-    if existing:
-        refuse_referenced(run, catalog, existing, 3730)
-        keys = [(t.database, t.name) for t in existing]
-        triggers = {(t.database, t.name): None for key in keys for t in catalog.triggers_of.get(key, ())}
-        delta = CatalogDelta(tables=dict.fromkeys(keys), triggers=triggers)
-        await run.commit(delta, drop_table_statements(existing), existing)
-    return Ok(warnings=len(missing_names))
+    for name in missing:
+        await ok_with_note(run, 1051, name)
+    return Ok(warnings=len(missing))
+
+
+def _find_tables_to_drop(run: DdlRun, keys: Sequence[Name], if_exists: bool) -> tuple[list[Table], list[str]]:
+    """Return the tables that exist, and the names of the others. Raises 1051, 1066 and 3730."""
+    existing: dict[Name, Table] = {}
+    missing: list[str] = []
+    for key in keys:
+        if key[0].lower() in SYSTEM_SCHEMAS:
+            run.get_writable_schema(key[0])
+        if key in existing:
+            raise mysql_error(1066, key[1])
+        if (table := run.catalog.table(*key)) is None:
+            missing.append(".".join(key))
+        else:
+            existing[key] = table
+    if missing and not if_exists:
+        raise mysql_error(1051, ",".join(missing))
+    tables = list(existing.values())
+    refuse_referenced(run, run.catalog, tables, 3730)
+    return tables, missing
 
 
 def refuse_referenced(run: DdlRun, catalog: Catalog, removed: Sequence[Table], errno: int) -> None:
@@ -168,7 +225,10 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
     sources, targets = (
         [(run.resolve_schema(database), name) for database, name in side] for side in zip(*pairs, strict=True)
     )
-    async with run.engine.with_names_exclusive(run.ctx, sources, targets):
+    async with (
+        reserve_names(run.engine, run.ctx, [database for database, _ in sources], targets),
+        run.engine.with_names_exclusive(run.ctx, sources, targets),
+    ):
         before = run.catalog
         catalog = before
         touched: dict[int, Table] = {}
@@ -198,7 +258,11 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
             for key in {**before.views, **catalog.views}
             if before.views.get(key) is not catalog.views.get(key)
         }
-        triggers = {k: t for k, t in catalog.triggers.items() if before.triggers.get(k) is not t}
+        triggers = {
+            key: catalog.triggers.get(key)
+            for key, trigger in before.triggers.items()
+            if catalog.triggers.get(key) is not trigger
+        }
         await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), list(touched.values()))
     return Ok()
 
@@ -237,58 +301,4 @@ def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogD
     }
     if triggers and target[0] != source[0]:
         raise mysql_error(1435)
-    return CatalogDelta(tables=tables, triggers=triggers)
-
-
-async def create_database(
-    run: DdlRun, name: str, if_not_exists: bool, charset: str | None, collation: str | None
-) -> Result:
-    check_identifier(name, 1102)
-    if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
-        if name.lower() == "information_schema":
-            raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
-        if if_not_exists:
-            await ok_with_note(run, 1007, name)
-            return Ok(affected_rows=1, warnings=1)
-        raise mysql_error(1007, name)
-    resolved = resolve(charset, collation, get_server_charset(run))
-    await run.commit(CatalogDelta(databases={name: Database(name, *resolved)}))
-    return Ok(affected_rows=1)
-
-
-async def alter_database(run: DdlRun, name: str, charset: str | None, collation: str | None) -> Result:
-    database = run.get_writable_schema(name)
-    resolved = resolve(charset, collation, (database.charset, database.collation))
-    await run.commit(CatalogDelta(databases={database.name: Database(database.name, *resolved)}))
-    return Ok(affected_rows=1)
-
-
-async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
-    if name.lower() in SYSTEM_SCHEMAS:
-        if name.lower() == "information_schema":
-            raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
-        raise mysql_error(3552, name)
-    catalog = run.catalog
-    if name not in catalog.databases:
-        if if_exists:
-            return await ok_with_note(run, 1008, name)
-        raise mysql_error(1008, name)
-    tables = [t for t in catalog.tables.values() if t.database == name]
-    refuse_referenced(run, catalog, tables, 3730)
-    views = [key for key in catalog.views if key[0] == name]
-    await run.commit(
-        CatalogDelta(
-            databases={name: None},
-            tables={(t.database, t.name): None for t in tables},
-            views=dict.fromkeys(views),
-            routines=dict.fromkeys(key for key in catalog.routines if key[0] == name),
-            triggers=dict.fromkeys(key for key in catalog.triggers if key[0] == name),
-            events=dict.fromkeys(key for key in catalog.events if key[0] == name),
-            objects=dict.fromkeys(key for key in catalog.objects if key[0] == name),
-        ),
-        drop_table_statements(tables),
-        tables,
-    )
-    if run.ctx.database == name:
-        run.ctx.database = ""
-    return Ok(affected_rows=len(tables) + len(views))
+    return CatalogDelta(tables=tables, triggers={**_remove_triggers(catalog, [target]), **triggers})

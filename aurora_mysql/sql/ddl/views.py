@@ -138,7 +138,7 @@ def _parse_body(cur: TokenCursor) -> tuple[str, str]:
 
 
 async def _create(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> Result:
-    async with run.engine.with_table_exclusive(run.ctx, ()):
+    async with run.lock_schema(new_names=[(run.resolve_schema(spec.database), spec.name)]):
         database = run.get_writable_schema(spec.database)
         key = (database.name, check_identifier(spec.name))
         catalog = run.engine.catalog
@@ -254,24 +254,25 @@ def plan_drop_view(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 
 async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) -> Result:
-    catalog = run.engine.catalog
-    missing: list[str] = []
-    views: dict[tuple[str, str], View | None] = {}
-    for database, name in names:
-        key = (run.resolve_schema(database), name)
-        if key in catalog.views:
-            check_system_definer(catalog, run.ctx, catalog.views[key].definer)
-            views[key] = None
-        elif key in catalog.tables:
-            raise mysql_error(1347, *key, "VIEW")
-        else:
-            missing.append(".".join(key))
-    if missing and not if_exists:
-        raise mysql_error(1051, ",".join(missing))
-    for missing_name in missing:
-        await ok_with_note(run, 1051, missing_name)
-    if views:
-        await run.commit(CatalogDelta(views=views))
+    async with run.lock_schema():
+        catalog = run.engine.catalog
+        missing: list[str] = []
+        views: dict[tuple[str, str], View | None] = {}
+        for database, name in names:
+            key = (run.resolve_schema(database), name)
+            if key in catalog.views:
+                check_system_definer(catalog, run.ctx, catalog.views[key].definer)
+                views[key] = None
+            elif key in catalog.tables:
+                raise mysql_error(1347, *key, "VIEW")
+            else:
+                missing.append(".".join(key))
+        if missing and not if_exists:
+            raise mysql_error(1051, ",".join(missing))
+        for missing_name in missing:
+            await ok_with_note(run, 1051, missing_name)
+        if views:
+            await run.commit(CatalogDelta(views=views))
     return Ok(warnings=len(missing))
 
 

@@ -196,7 +196,9 @@ class EventScheduler:
         if replacement is None:
             ctx.ddl_text = f"DROP EVENT IF EXISTS {backtick(event.name)}"
         try:
-            await services.engine.commit_schema(ctx, CatalogDelta(events={key: replacement}), ())
+            async with services.engine.with_table_exclusive(ctx, ()):
+                if services.engine.catalog.events.get(key) is event:  # it may have changed during the wait
+                    await services.engine.commit_schema(ctx, CatalogDelta(events={key: replacement}), ())
         except MySQLError as error:
             if error.errno != mysql_error(1836).errno:
                 raise

@@ -101,6 +101,7 @@ async def try_copy_partitions(run: DdlRun, turn: AlterTurn, table: Table, action
             stack.push_async_callback(copy.close)
         if receiver is not None:
             await (await stack.enter_async_context(run.engine.with_alter_turn(run.ctx, receiver.old))).lock_table()
+            plan_exchange(run, table, action)  # a new foreign key may reference the other table
             await _take_other_rows(run, split, receiver, condition)
         await process_rows(run, turn, split, await batches.count_rows(run, table))
         await _commit(run, copies)

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, CatalogDelta, Table
+from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS, deletion
 from aurora_mysql.errors import mysql_error, unsupported
@@ -47,10 +48,13 @@ def plan_exchange(run: DdlRun, table: Table, action: PartitionAction) -> tuple[T
     return other, condition
 
 
-async def exchange_partition(run: DdlRun, table: Table, action: PartitionAction) -> Result:
+async def exchange_partition(run: DdlRun, turn: AlterTurn, table: Table, action: PartitionAction) -> Result:
     """Swap the rows under the tables' locks. Raises 1737 if one doesn't fit the partition, also WITHOUT VALIDATION."""
     other, condition = plan_exchange(run, table, action)
-    async with run.engine.with_table_exclusive(run.ctx, [table, other]):
+    async with run.engine.with_alter_turn(run.ctx, other) as other_turn:
+        for one_turn in (turn, other_turn) if table.id < other.id else (other_turn, turn):
+            await one_turn.lock_table()
+        plan_exchange(run, table, action)  # a new foreign key may reference the other table
         if await select_rows(run, other, f"NOT ({condition}) LIMIT 1"):
             raise mysql_error(1737)
         leaving, entering = await select_rows(run, table, condition), await select_rows(run, other, "TRUE")

@@ -158,35 +158,52 @@ async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> dict[
 
 
 async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, definer: str, if_not_exists: bool) -> Result:
-    schema = run.get_writable_schema(database).name
-    key = (schema, check_identifier(name))
-    if key in run.engine.catalog.events:
-        if if_not_exists:
-            return await ok_with_note(run, 1537, name)
+    if not _is_skipped(run, database, name, if_not_exists):
+        creation = capture_creation(run, definer, run.resolve_schema(database))
+        schedule = await _evaluate_schedule(run, spec, creation.created_us)  # it may be slow, so it precedes the lock
+        async with run.lock_schema(database):
+            if not _is_skipped(run, database, name, if_not_exists):
+                event = Event(run.resolve_schema(database), name, **spec.changes, **schedule, creation=creation)
+                return await _store_new(run, event)
+    return await ok_with_note(run, 1537, name)
+
+
+def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> bool:
+    """Return True if the name is taken and the statement has IF NOT EXISTS. Raises 1049 and 1537."""
+    is_taken = (run.get_writable_schema(database).name, check_identifier(name)) in run.engine.catalog.events
+    if is_taken and not if_not_exists:
         raise mysql_error(1537, name)
-    creation = capture_creation(run, definer, schema)
-    schedule = await _evaluate_schedule(run, spec, creation.created_us)
-    event = Event(schema, name, **spec.changes, **schedule, creation=creation)
+    return is_taken
+
+
+async def _store_new(run: DdlRun, event: Event) -> Result:
     event_program(event, is_new=True)
     event = _disable_if_replicated(run, event)
-    if event.status == "ENABLED" and is_expired(event, creation.created_us):
+    if event.status == "ENABLED" and is_expired(event, event.creation.created_us):
         if not event.preserve:
             return await ok_with_note(run, 1588)
         event = dataclasses.replace(event, status="DISABLED")
         await ok_with_note(run, 1544)
-    await run.commit(CatalogDelta(events={key: event}))
+    await run.commit(CatalogDelta(events={(event.database, event.name): event}))
     return Ok(warnings=len(run.ctx.warnings))
 
 
 async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer: str) -> Result:
-    schema = run.get_writable_schema(database).name
+    schema, now_us = run.get_writable_schema(database).name, time.time_ns() // 1000
+    schedule = await _evaluate_schedule(run, spec, now_us) if spec.has_schedule else {}
+    async with run.lock_schema(schema, (spec.rename and spec.rename[0]) or schema):
+        return await _store_altered(run, (schema, name), spec, definer, schedule, now_us)
+
+
+async def _store_altered(
+    run: DdlRun, key: tuple[str, str], spec: EventSpec, definer: str, schedule: dict[str, Any], now_us: int
+) -> Result:
+    schema, name = run.get_writable_schema(key[0]).name, key[1]
     catalog = run.engine.catalog
     event = catalog.events.get((schema, name))
     if event is None:
         raise mysql_error(1539, name)
     check_system_definer(catalog, run.ctx, event.creation.definer)
-    now_us = time.time_ns() // 1000
-    key = (schema, name)
     if spec.rename is not None:
         target = run.get_writable_schema(spec.rename[0] or schema).name
         key = (target, check_identifier(spec.rename[1]))
@@ -196,7 +213,6 @@ async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer
     if "body" not in spec.changes:
         current = dataclasses.replace(event.creation, definer=definer, changed_us=now_us)
     creation = dataclasses.replace(current, created_us=event.creation.created_us, changed_us=now_us)
-    schedule = await _evaluate_schedule(run, spec, now_us) if spec.has_schedule else {}
     changed = dataclasses.replace(event, database=key[0], name=key[1], **spec.changes, **schedule, creation=creation)
     event_program(changed, is_new="body" in spec.changes)
     changed = _disable_if_replicated(run, changed)
@@ -223,12 +239,13 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     async def drop(run: DdlRun) -> Result:
         key = (run.resolve_schema(database), name)
-        if key not in run.engine.catalog.events:
-            if not if_exists:
-                raise mysql_error(1539, name)
-            return await ok_with_note(run, 1305, "Event", name)
-        check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
-        await run.commit(CatalogDelta(events={key: None}))
+        async with run.lock_schema():
+            if key not in run.engine.catalog.events:
+                if not if_exists:
+                    raise mysql_error(1539, name)
+                return await ok_with_note(run, 1305, "Event", name)
+            check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
+            await run.commit(CatalogDelta(events={key: None}))
         return Ok()
 
     return DdlPlan(plan_ctx, drop)

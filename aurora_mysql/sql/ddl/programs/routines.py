@@ -6,7 +6,7 @@ import dataclasses
 import time
 
 from aurora_mysql.catalog.model import CatalogDelta, Grant, Routine, Trigger, routine_level
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import PrivilegeList, check_system_definer
 from aurora_mysql.sql.access.privileges import ROUTINE_PRIVILEGES, has_privilege
 from aurora_mysql.sql.admin.grants import merge_grant
@@ -107,19 +107,21 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
         if built_in is not None and built_in.body == body:
             # A dump of all databases includes these procedures, and must be restorable.
             return await ok_with_note(run, 1304, kind, name)
-        schema = run.get_writable_schema(database).name
-        key = (schema, kind, check_identifier(name).lower())
-        if key in run.engine.catalog.routines:
-            if if_not_exists:
-                return await ok_with_note(run, 1304, kind, name)
-            raise mysql_error(1304, kind, name)
-        creation = capture_creation(run, definer, schema)
-        routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
-        try:
-            routine_program(routine, is_new=True)
-        except MySQLError as error:
-            raise mysql_error(1320, name) if error.errno == 1320 else error from None
-        await run.commit(CatalogDelta(routines={key: routine}, grants=_build_creator_grants(run, schema, kind, name)))
+        async with run.lock_schema(database):
+            schema = run.get_writable_schema(database).name
+            key = (schema, kind, check_identifier(name).lower())
+            if key in run.engine.catalog.routines:
+                if if_not_exists:
+                    return await ok_with_note(run, 1304, kind, name)
+                raise mysql_error(1304, kind, name)
+            creation = capture_creation(run, definer, schema)
+            routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
+            try:
+                routine_program(routine, is_new=True)
+            except MySQLError as error:
+                raise mysql_error(1320, name) if error.errno == 1320 else error from None
+            grants = _build_creator_grants(run, schema, kind, name)
+            await run.commit(CatalogDelta(routines={key: routine}, grants=grants))
         if kind == "FUNCTION" and is_builtin(name):
             # The function can be called only by its qualified name.
             return await ok_with_note(run, 1585, name)
@@ -149,14 +151,15 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
     plan_ctx.require("ALTER ROUTINE", database or plan_ctx.database, routine_level(kind, name))
 
     async def alter(run: DdlRun) -> Result:
-        schema = run.get_writable_schema(database).name
-        routine = run.engine.catalog.routine(schema, kind, name)
-        if routine is None:
-            raise mysql_error(1305, kind, f"{schema}.{name}")
-        check_system_definer(run.engine.catalog, run.ctx, routine.creation.definer)
-        creation = dataclasses.replace(routine.creation, changed_us=time.time_ns() // 1000)
-        changed = dataclasses.replace(routine, **options, creation=creation)  # type: ignore[arg-type]
-        await run.commit(CatalogDelta(routines={(schema, kind, name.lower()): changed}))
+        async with run.lock_schema():
+            schema = run.get_writable_schema(database).name
+            routine = run.engine.catalog.routine(schema, kind, name)
+            if routine is None:
+                raise mysql_error(1305, kind, f"{schema}.{name}")
+            check_system_definer(run.engine.catalog, run.ctx, routine.creation.definer)
+            creation = dataclasses.replace(routine.creation, changed_us=time.time_ns() // 1000)
+            changed = dataclasses.replace(routine, **options, creation=creation)  # type: ignore[arg-type]
+            await run.commit(CatalogDelta(routines={(schema, kind, name.lower()): changed}))
         return Ok()
 
     return DdlPlan(plan_ctx, alter)
@@ -181,9 +184,13 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
         schema = run.get_writable_schema(database or table_database).name
         if table_database and table_database != schema:
             raise mysql_error(1435)
-        catalog = run.engine.catalog
-        if (schema, table_name) in catalog.views or (schema, table_name) in run.ctx.temporary.tables:
+        if (schema, table_name) in run.engine.catalog.views or (schema, table_name) in run.ctx.temporary.tables:
             raise mysql_error(1361, table_name)
+        async with run.lock_schema(schema, tables=[(schema, table_name)]):
+            return await create_locked(run, schema)
+
+    async def create_locked(run: DdlRun, schema: str) -> Result:
+        catalog = run.engine.catalog
         table = run.get_table(schema, table_name)
         key = (schema, check_identifier(name))
         if key in catalog.triggers:
@@ -212,31 +219,42 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
     database, name = cur.expect_name()
     cur.expect_end()
     if kind == "TRIGGER":
-        existing = plan_ctx.catalog.triggers.get((database or plan_ctx.database, name))
-        if existing is not None:
-            plan_ctx.require("TRIGGER", existing.database, existing.table)
-    else:
-        plan_ctx.require("ALTER ROUTINE", database or plan_ctx.database, routine_level(kind, name))
+        return _plan_drop_trigger(plan_ctx, database, name, if_exists)
+    plan_ctx.require("ALTER ROUTINE", database or plan_ctx.database, routine_level(kind, name))
 
     async def drop(run: DdlRun) -> Result:
         schema = run.resolve_schema(database)
-        catalog = run.engine.catalog
-        if kind == "TRIGGER":
-            trigger = catalog.triggers.get((schema, name))
-            if trigger is None:
-                return await _report_missing(run, if_exists, mysql_error(1360))
-            table = catalog.table(schema, trigger.table)
-            await run.commit(CatalogDelta(triggers={(schema, name): None}), lock=[table] if table is not None else [])
-            return Ok()
         key = (schema, kind, name.lower())
         if find_rds_procedure(*key) is not None:
             return await _report_missing(run, if_exists, mysql_error(3552, "mysql"))
-        if key not in catalog.routines:
-            return await _report_missing(run, if_exists, mysql_error(1305, kind, f"{schema}.{name}"))
-        check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
-        level = (schema, routine_level(kind, name))
-        revoked = {k: None for k in catalog.grants if k[2:] == level}
-        await run.commit(CatalogDelta(routines={key: None}, grants=revoked))
+        async with run.lock_schema():
+            catalog = run.engine.catalog
+            if key not in catalog.routines:
+                return await _report_missing(run, if_exists, mysql_error(1305, kind, f"{schema}.{name}"))
+            check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
+            level = (schema, routine_level(kind, name))
+            revoked = {k: None for k in catalog.grants if k[2:] == level}
+            await run.commit(CatalogDelta(routines={key: None}, grants=revoked))
+        return Ok()
+
+    return DdlPlan(plan_ctx, drop)
+
+
+def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exists: bool) -> Plan:
+    planned = plan_ctx.catalog.triggers.get((database or plan_ctx.database, name))
+    if planned is not None:
+        plan_ctx.require("TRIGGER", planned.database, planned.table)
+    tables = [] if planned is None else [(planned.database, planned.table)]
+
+    async def drop(run: DdlRun) -> Result:
+        key = (run.resolve_schema(database), name)
+        async with run.lock_schema(tables=tables):
+            trigger = run.engine.catalog.triggers.get(key)
+            if trigger is None:
+                return await _report_missing(run, if_exists, mysql_error(1360))
+            if (trigger.database, trigger.table) not in tables:
+                raise StalePlanError("the trigger needs the lock and the privilege of another table")
+            await run.commit(CatalogDelta(triggers={key: None}))
         return Ok()
 
     return DdlPlan(plan_ctx, drop)
