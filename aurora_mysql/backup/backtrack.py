@@ -239,6 +239,7 @@ class Backtrack:
     async def _fill_table(self, definition: Table, file: RestoredFile) -> None:
         engine = self._engine
         self.state.phase = f"filling {definition.database}.{definition.name}"
+        next_value = max(file.counters().get(definition.id, 1), definition.auto_increment)
         async with engine.with_table_exclusive(self._ctx, ()):
             table = replace(
                 definition.with_new_storage(engine.catalog.next_table_id),
@@ -247,11 +248,11 @@ class Backtrack:
                 foreign_keys=(),
             )
             delta = CatalogDelta(tables={(table.database, table.name): table}, next_table_id=table.id + 1)
-            await engine.commit_schema(self._ctx, delta, create_table_statements(table))
+            counters = {table.id: next_value}  # a table without rows gets no other commit
+            await engine.commit_schema(self._ctx, delta, create_table_statements(table), counters=counters)
         # The logged counter belongs to the AUTO_INCREMENT column, or else to the hidden key.
         numbered = table.auto_increment_column or table.column(HIDDEN_KEY)
         counted = [] if numbered is None else [table.position[numbered.name.lower()]]
-        next_value = max(file.counters().get(definition.id, 1), table.auto_increment)
         batches = file.rows(definition, _FILL_ROWS)
         while rows := await asyncio.to_thread(next, batches, None):
             for position in counted:
@@ -315,11 +316,21 @@ class Backtrack:
         state.rows = sum(len(change.upserts) + len(change.deletes) for change in changes)
         state.change_records = diff.commits
         state.before = format_instant(time.time_ns() // 1000)
-        await engine.commit_schema(self._ctx, delta, statements, changes=changes)
+        counters = self._list_raised_counters(diff, catalog)
+        await engine.commit_schema(self._ctx, delta, statements, changes=changes, counters=counters)
         log.info(
             "backtracked to LSN %d of %s: %d commits undone, %d rows differed", target.lsn, state.to, diff.commits,
             state.rows,
         )  # fmt: skip
+
+    def _list_raised_counters(self, diff: RedoDiff, past: Catalog) -> dict[int, int]:
+        """Return the counters that must move past the ids that were generated since the target time, by table id."""
+        peek, raised = self._engine.auto_increment.peek, {}
+        for name, value in diff.counters.compute_counters(past, peek).items():
+            table = self._filled.get(past.tables[name].id, past.tables[name])
+            if value > peek(table):
+                raised[table.id] = value
+        return raised
 
     def _check_filled(self, plan: TablePlan, diff: RedoDiff) -> None:
         if any(table.id not in self._filled for table in plan.missing) or diff.has_unknown_rows(plan):

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from itertools import repeat
 from typing import Any
 
+from aurora_mysql.backup.counter_history import CounterHistory
 from aurora_mysql.catalog.duckdb_schema import duckdb_type
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.keys import Key, TableKeys
@@ -78,6 +79,7 @@ class RedoDiff:
     def __init__(self, catalog: Catalog) -> None:
         self._present = catalog.tables_by_id
         self.tables: dict[int, TableDiff] = {}
+        self.counters = CounterHistory()
         self.commits = 0
         self.rows = 0
         #: True if a schema change lacks its previous definitions.
@@ -86,6 +88,7 @@ class RedoDiff:
 
     def feed(self, commit: Commit) -> None:
         self.commits += 1
+        self.counters.feed(commit)
         for change in commit.changes:
             self.rows += len(change.upserts) + len(change.deletes)
             definition = self._present.get(change.table_id)
