@@ -24,6 +24,8 @@ from aurora_mysql.catalog.duckdb_schema import (
     view_statement,
 )
 from aurora_mysql.catalog.model import DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, StoredIn, Table
+from aurora_mysql.catalog.postgresql import PostgresqlObject
+from aurora_mysql.catalog.postgresql_references import list_definitions, may_use_missing
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.private_catalog import PrivateCatalog, merge_deltas
@@ -76,6 +78,9 @@ class SchemaDraft:
         self._owner = engine.locks.create_owner(tx.ctx)
         self._steps: list[Step] = []
         self._drafts: dict[int, Table] = {}
+        self._first_catalog = engine.catalog
+        #: The public objects that the steps may have used. They have no locks, so the commit checks them.
+        self._seen_objects: dict[tuple[str, str, str], PostgresqlObject] = {}
         #: The session's catalog and this transaction's view of it.
         self._catalogs: tuple[Catalog, Catalog] | None = None
         #: Set while the final commit is prepared.
@@ -209,6 +214,7 @@ class SchemaDraft:
         self, delta: CatalogDelta, text: str = "", time: dt.datetime | None = None, copied: Table | None = None
     ) -> None:
         has_private = self.has_private or self._private.split(delta)[1] != CatalogDelta()
+        self._seen_objects.update(self._engine.catalog.objects)
         self._steps.append(Step(delta, self.catalog.inverse(delta), text, time, copied, has_private))
         self._catalogs = None
 
@@ -265,6 +271,21 @@ class SchemaDraft:
                     raise mysql_error(1050, key[-1])
                 if current is not before:
                     raise mysql_error(1412)
+        self._check_dependencies(delta)
+
+    def _check_dependencies(self, delta: CatalogDelta) -> None:
+        """Raise 1412 if another session has dropped an object that `delta` uses, or has used one that it drops."""
+        if not self._seen_objects:
+            return
+        after, seen = self._engine.catalog.apply(delta), self._seen_objects.values()
+        if may_use_missing(list_definitions(delta), (one for one in seen if one.key not in delta.objects), after):
+            raise mysql_error(1412)
+        dropped = [one for one in seen if one.key in delta.objects and one.key not in after.objects]
+        if dropped:
+            changed = list_definitions(self._first_catalog.difference(after))
+            own = set(map(id, list_definitions(delta)))
+            if may_use_missing([one for one in changed if id(one) not in own], dropped, after):
+                raise mysql_error(1412)
 
     async def discard(self) -> None:
         """Drop the remaining drafts and release the locks. This continues if the caller is cancelled."""

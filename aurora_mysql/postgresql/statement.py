@@ -115,6 +115,12 @@ class Session(Protocol):
     async def enter_draft(self, command: str) -> SchemaDraft:
         """Make the transaction's schema changes private until it commits."""
 
+    async def acquire_complete_database(self) -> MirrorDatabase:
+        """Return a mirror database that shows `catalog` with the tables that the account can't see too.
+
+        The caller releases it, and shows the client nothing of those tables.
+        """
+
     async def follow_draft(self) -> None:
         """Switch `mirror` and `database` to those that show `catalog`."""
 

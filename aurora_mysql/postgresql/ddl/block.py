@@ -32,7 +32,7 @@ async def run_block(session: Session, statement: Statement) -> Outcome:
 
 
 async def _try_block(session: Session, sql: str) -> tuple[list[str], Sequence[dict[str, str]]]:
-    async with session.database.hold(session.ctx), open_trial(session) as connection:
+    async with session.database.hold(session.ctx), open_trial(session, session.database) as connection:
         await connection.query("SELECT pg_catalog.mirror_start_recording()")
         try:
             response = await connection.query(sql)

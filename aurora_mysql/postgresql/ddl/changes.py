@@ -81,6 +81,14 @@ class TableChange:
         pairs = [(old, self._columns.get(number, old)) for number, old in self._original_columns.items()]
         return self.new_name != self.table.name or any(old.name != new.name for old, new in pairs)
 
+    @property
+    def changes_triggers(self) -> bool:
+        return self._new.triggers != self._old.triggers
+
+    @property
+    def changes_only_triggers(self) -> bool:
+        return replace(self._new, triggers=self._old.triggers) == self._old
+
     def write_statement(self) -> str:
         table, old, new = self.table, self._old, self._new
         annotations = json.dumps({key: value for key, value in self._annotations.items() if value})

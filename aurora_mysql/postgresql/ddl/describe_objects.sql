@@ -2,6 +2,8 @@
 SELECT o.oid::bigint, kind, identity, nspname AS schema, name, labels, sequence,
     array_remove(statements || CASE WHEN description IS NOT NULL
         THEN format('COMMENT ON %s %s IS %L', kind, identity, description) END, NULL) AS statements,
+    (SELECT refobjid::bigint FROM pg_depend
+     WHERE kind = 'SEQUENCE' AND (classid, objid, refclassid) = (catalog, o.oid, catalog)) AS owner_oid,
     CASE WHEN schema = pg_my_temp_schema() THEN 'a temporary ' || lower(kind) ELSE refusal END AS refusal
 FROM (
     SELECT tableoid, oid, 'SCHEMA', quote_ident(nspname), oid, nspname, ARRAY[format('CREATE SCHEMA %I', nspname)],

@@ -53,17 +53,23 @@ class ObjectChanges:
         stored = (self._find(self._schema.catalog, old) for old, _ in self._pairs)
         return [one for one in stored if one is not None and one.sequence is not None]
 
-    def list_privileges(self) -> Iterator[str]:
+    def list_privileges(self) -> Iterator[tuple[str, str]]:
+        """Yield each privilege that the changes need, with its table, or with '' for the database."""
         for old, new in self._pairs:
+            if new is not None and new.owner_oid and new.owner_oid != (old and old.owner_oid):
+                if (owner := self._schema.relations.get(new.owner_oid)) is not None:
+                    yield "ALTER", owner.source.name
+                elif new.owner_oid in self._trial.objects_before:  # a view; otherwise the statement creates the table
+                    yield "ALTER", ""
             described = new or old
             assert described is not None
             create, change, drop = _PRIVILEGES.get(described.kind, _USUAL_PRIVILEGES)
             if new is None:
-                yield drop
+                yield drop, ""
             elif old is None:
-                yield create
+                yield create, ""
             elif self._trial.response.tag != "ALTER TABLE" or old.identity != new.identity:
-                yield change  # otherwise its text only follows a new name
+                yield change, ""  # otherwise its text only follows a new name
 
     def add_to(self, delta: CatalogDelta, catalog: Catalog) -> CatalogDelta:
         """Return `delta` with these changes. The caller holds the lock of schema changes."""

@@ -10,16 +10,22 @@ import duckdb
 
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.postgresql import is_temporary_name
+from aurora_mysql.catalog.postgresql_references import may_use_missing
 from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.changes import TableChange
 from aurora_mysql.postgresql.ddl.databases import CreateDatabase, DropDatabase
 from aurora_mysql.postgresql.ddl.execution import run_mysql
 from aurora_mysql.postgresql.ddl.forms import Form, check_form
+from aurora_mysql.postgresql.ddl.hidden_dependents import (
+    may_have_hidden_dependents,
+    require_same_dependencies,
+    try_among_all_tables,
+)
 from aurora_mysql.postgresql.ddl.objects import ObjectChanges
 from aurora_mysql.postgresql.ddl.temporary import check_separation, place_definition
 from aurora_mysql.postgresql.ddl.trial import Trial, try_statement
-from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
@@ -56,13 +62,17 @@ class _ChangeTables:
             raise unsupported("a table in the maintenance database", "Create a database and connect to it.")
         while not session.ctx.kill_query:
             await session.follow_draft()
-            async with session.database.hold(session.ctx) as schema:
-                trial = await try_statement(session, schema, self.form.sql, may_rename=self.form.may_rename)
+            database, form = session.database, self.form
+            async with database.hold(session.ctx) as schema:
+                trial = await try_statement(session, database, schema, form.sql, may_rename=form.may_rename)
+            notices = trial.response.notices
+            if may_have_hidden_dependents(session, schema, trial):
+                schema, trial = await try_among_all_tables(session, form)
             try:
-                await _Application(session, self.form, schema, trial).run()
+                await _Application(session, form, schema, trial).run()
             except StalePlanError:
                 continue  # one of the tables has changed since the trial
-            for notice in trial.response.notices:
+            for notice in notices:
                 session.client.send(encode_notice(b"N", notice))
             return await self._fill_table(session, trial) or Outcome(trial.response.tag)
         raise mysql_error(1317)
@@ -82,6 +92,7 @@ class _Application:
     def __init__(self, session: Session, form: Form, schema: MirrorSchema, trial: Trial) -> None:
         self._session, self._ctx, self._engine = session, session.ctx, session.executor.engine
         self._form, self._trial, before = form, trial, trial.before
+        self._tried_catalog = schema.catalog
         self._has_temporary = check_separation(schema, trial)
         changed = [
             new
@@ -104,13 +115,16 @@ class _Application:
         steps = [(change, *self._choose_statements(change)) for change in self._changes]
         needs = [(privilege, ctx.database, change.table.name) for change, privilege, _ in steps]
         needs += [("DROP", ctx.database, table.name) for table in self._dropped]
-        needs += [(privilege, ctx.database, "") for privilege in self._objects.list_privileges()]
+        needs += [(privilege, ctx.database, table) for privilege, table in self._objects.list_privileges()]
+        if self._trial.response.tag == "DROP FUNCTION":
+            needs += [("TRIGGER", ctx.database, one.table.name) for one in self._changes if one.changes_triggers]
         privileges.check(self._engine.catalog, ctx, needs)
         commit_count = sum(len(statements) for _, _, statements in steps) + bool(self._dropped) + bool(self._objects)
         needs_draft = commit_count > 1 or self._form.query or self._objects.list_sequences() or self._has_temporary
         if needs_draft or (commit_count and not session.is_only_statement):
             await self._prepare_draft(await session.enter_draft(self._trial.response.tag))
         async with self._lock_tables():
+            require_same_dependencies(self._tried_catalog, session.catalog, ctx.database, self._trial)
             for change, privilege, statements in steps:
                 if change.forbidden_rows and not change.is_new:
                     await _check_rows(session, change)
@@ -148,7 +162,9 @@ class _Application:
         trial, table = self._trial, change.table
         if change.is_new:
             return "CREATE", [change.write_statement()]
-        if trial.response.tag.endswith(" TRIGGER"):
+        if trial.response.tag.endswith(" TRIGGER") or (
+            trial.response.tag == "DROP FUNCTION" and change.changes_only_triggers
+        ):
             return "TRIGGER", [""]
         # MySQL lets an account change indexes with either ALTER or INDEX.
         may_alter = "ALTER" in Visibility(self._engine.catalog, self._ctx).privileges_on(table.database, table.name)
@@ -180,7 +196,11 @@ class _Application:
         def amend(delta: CatalogDelta) -> CatalogDelta:
             if (table := delta.tables.get(key := (self._ctx.database, change.new_name))) is None:
                 return delta  # an online change is preparing its hidden table
-            return replace(delta, tables={**delta.tables, key: change.amend(table)})
+            table = change.amend(table)
+            # An online change, or a wait for a parent table, lets other sessions drop objects.
+            if may_use_missing([table], self._tried_catalog.objects.values(), self._session.catalog):
+                raise PgError("40001", "could not serialize access due to a concurrent schema change")
+            return replace(delta, tables={**delta.tables, key: table})
 
         self._ctx.amend_delta = amend
         try:

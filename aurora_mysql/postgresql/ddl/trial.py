@@ -13,6 +13,7 @@ from aurora_mysql.catalog.model import View
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal, quote_name
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Response
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.mirror.template import fetch_objects
 from aurora_mysql.postgresql.statement import Session
@@ -110,7 +111,10 @@ class PgTrigger:
 
 @dataclass
 class PgObject:
-    """Has the fields of `PostgresqlObject`. `sequence` is the increment, minimum, maximum, cycle and start."""
+    """Has the fields of `PostgresqlObject`. `sequence` is the increment, minimum, maximum, cycle and start.
+
+    `owner_oid` is the relation that a sequence belongs to.
+    """
 
     oid: int
     kind: str
@@ -120,6 +124,7 @@ class PgObject:
     labels: list[str]
     sequence: list[int] | None
     statements: list[str]
+    owner_oid: int | None
 
 
 @dataclass
@@ -148,13 +153,13 @@ class Trial:
 
 
 @asynccontextmanager
-async def open_trial(session: Session) -> AsyncIterator[MirrorConnection]:
-    """Return a connection in a transaction that is never committed. The caller holds the session's database."""
+async def open_trial(session: Session, database: MirrorDatabase) -> AsyncIterator[MirrorConnection]:
+    """Return a connection in a transaction that is never committed. The caller holds `database`."""
     settings = {name: session.settings[name] for name in _CLIENT_SETTINGS} | _LIMITS
     settings["search_path"] = session.search_path
     calls = (f"pg_catalog.set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items())
     # The session's own connection may be in a transaction with an old snapshot of the catalog.
-    async with session.database.owner.use() as connection:
+    async with database.owner.use() as connection:
         session.ctx.on_kill.append(connection.cancel)
         try:
             await connection.run_script(f"BEGIN; SELECT {', '.join(calls)}")
@@ -164,13 +169,15 @@ async def open_trial(session: Session) -> AsyncIterator[MirrorConnection]:
             session.ctx.on_kill.remove(connection.cancel)
 
 
-async def try_statement(session: Session, schema: MirrorSchema, sql: str, *, may_rename: bool) -> Trial:
+async def try_statement(
+    session: Session, database: MirrorDatabase, schema: MirrorSchema, sql: str, *, may_rename: bool
+) -> Trial:
     """Raise PostgreSQL's error for an invalid statement, and 0A000 if the result has a feature that MySQL lacks.
 
     A statement that `may_rename` an object changes the definitions of tables that it doesn't lock.
     """
     mysql_views = _format_oids(oid for oid, one in schema.relations.items() if isinstance(one.source, View))
-    async with open_trial(session) as connection:
+    async with open_trial(session, database) as connection:
         owners = (await connection.query(_LIST_SEQUENCE_OWNERS)).decode_rows()
         response = await connection.query(sql)
         await connection.run_script(_CANONICAL_SETTINGS)

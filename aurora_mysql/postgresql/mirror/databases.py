@@ -27,6 +27,7 @@ from aurora_mysql.postgresql.mirror.spare_connection import SpareConnection
 from aurora_mysql.postgresql.mirror.template import TEMPLATE, Template, prepare_template
 from aurora_mysql.postgresql.mirror.updates import LOCK_TIMEOUT, Connections, Contents, select_objects
 from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.sql.access.privileges import TABLE_PRIVILEGES
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -49,10 +50,18 @@ _OWNER_SETTINGS = {**_ADMIN_SETTINGS, "check_function_bodies": "off", "statement
 ReadPosition = Callable[[Table | PostgresqlObject], tuple[int, bool]]
 
 
+class _FullVisibility(Visibility):
+    """Shows every table and column."""
+
+    def privileges_on(self, database: str, table: str = "") -> frozenset[str]:
+        return TABLE_PRIVILEGES
+
+
 class MirrorDatabase:
     """One database of the mirror, which the sessions of one account share.
 
-    A private one belongs to one session at a time, and shows its uncommitted schema changes and temporary objects.
+    A private one belongs to one session at a time, and shows its uncommitted schema changes and temporary objects. A
+    complete one has all tables, whatever the account may see. It serves only trials, and no client connects to it.
     """
 
     def __init__(
@@ -64,13 +73,14 @@ class MirrorDatabase:
         ctx: SessionContext,
         *,
         is_private: bool,
+        is_complete: bool,
         read_position: ReadPosition,
     ) -> None:
         self._process, self._services, self._template = process, services, template
         self._database = ctx.database
         self._shown_name = ctx.database or MAINTENANCE_DATABASE
         self._read_position = read_position
-        self._is_private, self._contents = is_private, Contents()
+        self._is_private, self._is_complete, self._contents = is_private, is_complete, Contents()
         self._schemas: Collection[str] = _SCHEMAS
         self._schema: MirrorSchema | None = None
         self._access_script = ""
@@ -150,7 +160,7 @@ class MirrorDatabase:
             self._loaded_facts = facts
 
     async def _update(self, catalog: Catalog, ctx: SessionContext) -> MirrorSchema:
-        visibility = Visibility(catalog, ctx)
+        visibility = (_FullVisibility if self._is_complete else Visibility)(catalog, ctx)
         sources: list[tuple[Table | View, Sequence[Column]]] = []
         for key, table in catalog.tables.items():
             # Only a MySQL client can have given a public table the name of a temporary one.
@@ -227,11 +237,13 @@ class MirrorDatabases:
         self._numbers = itertools.count(1)
         self._lock = asyncio.Lock()
 
-    async def acquire(self, ctx: SessionContext, *, is_private: bool = False) -> MirrorDatabase:
+    async def acquire(
+        self, ctx: SessionContext, *, is_private: bool = False, is_complete: bool = False
+    ) -> MirrorDatabase:
         """Return the session's database. The caller releases it."""
-        while (key := self._choose_key(ctx, is_private)) not in self._databases:
+        while (key := self._choose_key(ctx, is_private, is_complete)) not in self._databases:
             # A client that gives up must not leave half a database.
-            await asyncio.shield(self._create(key, ctx, is_private))
+            await asyncio.shield(self._create(key, ctx, is_private, is_complete))
         database = self._databases[key] = self._databases.pop(key)
         database.session_count += 1
         return database
@@ -239,12 +251,12 @@ class MirrorDatabases:
     def close(self) -> None:
         self._databases.clear()
 
-    def _choose_key(self, ctx: SessionContext, is_private: bool) -> Hashable:
-        account = ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.database
+    def _choose_key(self, ctx: SessionContext, is_private: bool, is_complete: bool) -> Hashable:
+        account = ctx.user.user, ctx.user.host, frozenset(ctx.roles), ctx.database, is_complete
         keys = ((account, number) for number in itertools.count(is_private))
         return next(k for k in keys if not (is_private and k in self._databases and self._databases[k].session_count))
 
-    async def _create(self, key: Hashable, ctx: SessionContext, is_private: bool) -> None:
+    async def _create(self, key: Hashable, ctx: SessionContext, is_private: bool, is_complete: bool) -> None:
         async with self._lock:
             if key in self._databases:
                 return
@@ -257,6 +269,7 @@ class MirrorDatabases:
                 name,
                 ctx,
                 is_private=is_private,
+                is_complete=is_complete,
                 read_position=self._read_position,
             )
             with closing(await self._process.connect(MAINTENANCE_DATABASE)) as connection:

@@ -103,6 +103,9 @@ class SessionState(ABC):
         self.transaction.refuse_read_only(command)
         return await self.transaction.enter_draft()
 
+    async def acquire_complete_database(self) -> MirrorDatabase:
+        return await self._databases.acquire(self.ctx, is_private=True, is_complete=True)
+
     async def follow_draft(self) -> None:
         if self.mirror is self.own_mirror:
             if self.catalog is self.executor.engine.catalog:
