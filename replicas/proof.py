@@ -22,7 +22,7 @@ import numpy as np
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.database import open_read_only
-from aurora_mysql.engine.columnstore.file_errors import find_file_failure
+from aurora_mysql.engine.columnstore.file_errors import find_file_failure, is_resource_shortage
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.redo.catalog_codec import decode_catalog
@@ -168,7 +168,7 @@ def main() -> int:
     except (StorageError, duckdb.Error) as error:
         failure = find_file_failure(error)
         print(failure or (error if root is None else redact(error)), file=sys.stderr)
-        return 1 if failure or isinstance(error, StorageError | duckdb.OutOfMemoryException) else _EXIT_DAMAGED
+        return 1 if failure or isinstance(error, StorageError) or is_resource_shortage(error) else _EXIT_DAMAGED
     print(time.process_time())
     return 0
 

@@ -22,6 +22,7 @@ from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore, open_read_only
@@ -58,8 +59,11 @@ def materialise(
     try:
         # The file is new, so only the row can be at fault if one is rejected.
         applier = Applier(column_store, failed_before=range(sys.maxsize))
+        counters = AutoIncrement(column_store.meta("counters"))
         for batch in _batches(_commits(state)):
-            applier.apply(batch, None)
+            for commit in batch:
+                counters.record_commit(commit)
+            applier.apply(batch, counters.encode_if_changed())
         applier.checkpoint()
     finally:
         column_store.close()
@@ -100,7 +104,7 @@ class RestoredFile:
         return decode_catalog(bytes(rows[0][0])) if rows else Catalog()
 
     def counters(self) -> dict[int, int]:
-        """Return the next AUTO_INCREMENT values as of the checkpoint that this state is based on."""
+        """Return the next AUTO_INCREMENT values, by table id."""
         rows = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'counters'").fetchall()
         return msgpack.unpackb(bytes(rows[0][0]), strict_map_key=False) if rows else {}
 

@@ -103,7 +103,7 @@ def test_a_release_collects_nothing_that_this_version_needs(
         for lsn in (1, 2):
             model.write_page(lsn)
             publish_file(store, model.file.path, lsn, proved=lsn == 1)
-        store.add_redo(RedoRange(9, 3, 0), b"redo")
+        store.add_redo(RedoRange(9, 3, 0), b"redo", previous_us=0)
         model.write_page(7)
         upload_for_eviction(model.file, store)
         before = set((tmp_path / "volume").rglob("*"))

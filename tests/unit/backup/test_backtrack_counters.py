@@ -29,6 +29,7 @@ CASES = {
     "swapped": (["CREATE TABLE {t}2 LIKE {t}", "RENAME TABLE {t} TO {t}3, {t}2 TO {t}", INSERT], 4),
     "rolled_back": (["ALTER TABLE {t} ADD z INT", "BEGIN", INSERT, "ROLLBACK"], 5),
     "widened": ([INSERT, "ALTER TABLE {t} MODIFY id BIGINT AUTO_INCREMENT", "INSERT INTO {t} VALUES (1e12, 0)"], 5),
+    "emptied": (["DROP TABLE {t}"], 2),
     "untouched": ([], 2),
 }
 
@@ -65,6 +66,7 @@ def test_ids_continue_after_all_successors_of_a_table(tmp_path):
             for name in CASES:
                 await client.run(CREATE, t=name)
                 await client.insert(name)
+            await client.run("DELETE FROM emptied")
             target_us = time.time_ns() // 1000
             for name, (statements, _) in CASES.items():
                 await client.run(*statements, t=name)

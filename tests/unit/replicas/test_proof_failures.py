@@ -1,0 +1,27 @@
+"""Test which failures of a proof count as damage, since damage withdraws checkpoints."""
+
+import io
+import sys
+from unittest.mock import Mock
+
+import duckdb
+import pytest
+
+from replicas import proof
+
+
+@pytest.mark.parametrize(
+    ("error", "is_damage"),
+    [
+        (duckdb.IOException("Corrupt database file: computed checksum 1 does not match stored checksum 2"), True),
+        (duckdb.IOException('Could not write file "spill/0.tmp": No space left on device'), False),
+        (duckdb.IOException('Cannot open file "spill/0.tmp": Too many open files'), False),
+        (duckdb.OutOfMemoryException("could not allocate a block"), False),
+    ],
+)
+def test_a_lack_of_resources_is_no_damage(monkeypatch, error, is_damage):
+    monkeypatch.setattr(sys, "argv", ["proof", "file", "1", "1"])
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\n")))
+    monkeypatch.setattr("os.nice", lambda _: None)
+    monkeypatch.setattr(proof, "prove_file", Mock(side_effect=error))
+    assert (proof.main() in proof._DAMAGE_CODES) == is_damage
