@@ -20,6 +20,11 @@ AUTO_INCREMENT_LIMIT = 2**64 - 1
 #: First hidden key of a table that also has an AUTO_INCREMENT column. Earlier versions draw both from one counter and
 #: may become the writer again during an upgrade, so this range starts beyond their values.
 _FIRST_SEPARATE_KEY = 2**62
+_SEPARATE_KEYS_END = 6 << 60
+#: Earlier versions started the hidden keys at the AUTO_INCREMENT option. A counter above this may soon leave the range
+#: of BIGINT, so its table takes separate keys too. `core/native/src/write/ids.rs` has the same number.
+_HIGH_COUNTER = 7 << 60
+_HIDDEN_KEYS_END = 2**63
 
 
 def max_auto_increment(column: Column) -> int:
@@ -41,7 +46,7 @@ class AutoIncrement:
         self.counters = Counters()
         for table_id, value in self._logged.items():
             self.counters.raise_to(table_id, value)
-        #: The next hidden key of tables that also have an AUTO_INCREMENT column. It is not logged.
+        #: The next hidden key of tables that don't take them from their counters. It is not logged.
         self._next_separate_key: dict[int, int] = {}
         self._is_packed = True
 
@@ -67,19 +72,28 @@ class AutoIncrement:
         return self.counters.get_highest_stored(table.id) + 1
 
     def next_hidden_key(self, table: Table, count: int = 1) -> int:
-        """Reserve `count` consecutive hidden keys and return the first."""
-        if table.auto_increment_column is None:
-            return self.next(table, count)
-        first = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY)
-        self._next_separate_key[table.id] = first + count
+        """Reserve `count` consecutive hidden keys and return the first. Raises 1114 if there are none left."""
+        if table.auto_increment_column is None and table.id not in self._next_separate_key:
+            first, end = self.next(table, count), _HIDDEN_KEYS_END
+        else:
+            first, end = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY), _SEPARATE_KEYS_END
+            self._next_separate_key[table.id] = first + count
+        if first + count > end:
+            raise mysql_error(1114, table.name)
         return first
+
+    def _needs_separate_keys(self, table: Table) -> bool:
+        return table.auto_increment_column is not None or self.peek(table) >= _HIGH_COUNTER
+
+    def _raise_separate_key(self, table: Table, key: int) -> None:
+        self._next_separate_key[table.id] = max(self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY), key + 1)
 
     def reserve_hidden_key(self, table: Table, key: int) -> None:
         """Keep new hidden keys above `key`, which an uncommitted row from an earlier writer has."""
-        if table.auto_increment_column is None:
+        if not self._needs_separate_keys(table):
             self.bump(table, key)
-        else:
-            self._next_separate_key[table.id] = max(self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY), key + 1)
+        elif key < _SEPARATE_KEYS_END:
+            self._raise_separate_key(table, key)
 
     def release(self, table: Table, first: int, count: int) -> None:
         """Return unused numbers from :meth:`next`, unless the counter has moved or one of them was stored since."""
@@ -88,6 +102,9 @@ class AutoIncrement:
 
     def bump(self, table: Table, value: float) -> None:
         """Keep the counter above `value`, which a statement has stored in the AUTO_INCREMENT column."""
+        column = table.auto_increment_column
+        if column is not None and column.type.name not in INTEGER_BITS and value > max_auto_increment(column):
+            return  # as in InnoDB, since no generated value can reach it
         if (number := min(round(value), AUTO_INCREMENT_LIMIT)) > 0:
             self.counters.record_explicit(table.id, number, min(table.auto_increment, AUTO_INCREMENT_LIMIT))
 
@@ -96,6 +113,10 @@ class AutoIncrement:
         if self.counters.is_checked(table.id) or table.temporary:
             return []
         return [column.name for column in table.columns if column.auto_increment or column.name == HIDDEN_KEY]
+
+    def find_highest_relevant(self, table: Table, name: str) -> int | None:
+        """Return the limit, if there is one, above which a column's stored values can't collide with new ones."""
+        return _SEPARATE_KEYS_END - 1 if name == HIDDEN_KEY and self._needs_separate_keys(table) else None
 
     def is_checked(self, table: Table) -> bool:
         """Return whether :meth:`raise_above_stored` was called for `table`."""
@@ -107,9 +128,8 @@ class AutoIncrement:
         Earlier versions left counters too low after an UPDATE or an ALTER TABLE.
         """
         for name, value in highest.items():
-            if name == HIDDEN_KEY and table.auto_increment_column is not None:
-                current = self._next_separate_key.get(table.id, _FIRST_SEPARATE_KEY)
-                self._next_separate_key[table.id] = max(current, round(value) + 1)
+            if name == HIDDEN_KEY and self._needs_separate_keys(table):
+                self._raise_separate_key(table, round(value))
             elif table.has_sequence:
                 self.counters.record_stored(table.id, max(round(value), 0))
             else:

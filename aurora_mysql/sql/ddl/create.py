@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
 from aurora_mysql.catalog.model import Catalog, Database, Table
+from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.ddl.foreign_keys import ImplicitNames, add_foreign_key
 from aurora_mysql.sql.ddl.table_builder import build_check, build_column, build_index, check_identifier, finish_table
@@ -39,6 +40,8 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
         if not key.name:
             taken.append(index.name)
         indexes.append(index)
+    # Without such a column, the counter would number the hidden keys.
+    first_id = int(spec.options.get("AUTO_INCREMENT", "1")) if any(c.auto_increment for c in columns) else 1
     table = Table(
         id=catalog.next_table_id,
         database=database.name,
@@ -49,7 +52,7 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
         charset=charset[0],
         collation=charset[1],
         comment=spec.options.get("COMMENT", ""),
-        auto_increment=max(int(spec.options.get("AUTO_INCREMENT", "1")), 1),
+        auto_increment=min(max(first_id, 1), AUTO_INCREMENT_LIMIT),
         create_time_us=time.time_ns() // 1000,
         options=filter_stored_options(spec.options),
     )

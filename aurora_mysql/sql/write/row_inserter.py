@@ -6,11 +6,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from aurora_mysql.catalog.model import Index
+from aurora_mysql.catalog.values.text_format import format_double
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.transaction.prefetching import should_prefetch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import check_counters, escalate_locks, try_reserve_values
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, Value
 from aurora_mysql.sql.write.plan import WritePlan
@@ -117,6 +118,12 @@ class RowInserter(RowWriter):
             )
         self._new_ids = range(first, first + count * step, step)
         return [(first,)]
+
+    async def _on_report_huge_id(self, _: TableWriter, value: float) -> None:
+        error = mysql_error(1292, "INTEGER", format_double(value))
+        if self.ctx.settings.strict and not self.plan.ignore:
+            raise error
+        self.ctx.warn("Warning", error.errno, error.message)
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
         """Look for the next generated ids together, when the first of them is needed."""

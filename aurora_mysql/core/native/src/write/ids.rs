@@ -1,17 +1,24 @@
 //! Generates AUTO_INCREMENT values and hidden keys.
 
+use super::storage::Storage;
 use super::{Outcome, Writer, to_value};
 use crate::context::Declined;
 use crate::value::Value;
 
 /// The most values that are reserved at a time if the number of rows is unknown.
 const MAX_RESERVED_IDS: u64 = 65_536;
+/// Python chooses the hidden keys of a table whose counter has reached this. `engine/auto_increment.py` explains why.
+const HIGH_COUNTER: u64 = 7 << 60;
+/// MySQL refuses a DOUBLE id from 2^63 on, but earlier releases accepted those below this.
+const MIN_REFUSED_ID: f64 = i128::MAX as f64;
 
 /// Returns the number in an AUTO_INCREMENT column, which may be a FLOAT or a DOUBLE.
+///
+/// As in MySQL, such a number is limited to the range of BIGINT.
 pub fn read_id(value: Value) -> i128 {
     match value {
         Value::Int(id) => id,
-        Value::Float(id) => id.round_ties_even() as i128,
+        Value::Float(id) => (id.round_ties_even() as i64).into(),
         _ => 0,
     }
 }
@@ -45,8 +52,24 @@ impl<'a> Writer<'a> {
         Ok(rows.first().and_then(|row| row.first()).copied().unwrap_or(Value::Null))
     }
 
+    /// Has Python report a DOUBLE id that is too large for an integer.
+    pub(super) async fn check_id(&mut self, position: usize, id: Value<'a>) -> Outcome {
+        if let (Storage::Double, Value::Float(MIN_REFUSED_ID..)) = (&self.table.columns[position].storage, id) {
+            self.ask(("report_huge_id", Declined::Value), self.table, &[id], &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true for a FLOAT or DOUBLE above every id that can be generated. As in InnoDB, it leaves the counter alone.
+    fn is_beyond_counter(&self, id: i128) -> bool {
+        self.table.auto_increment.is_some_and(|(_, max)| id > max.into())
+    }
+
     /// Makes the table's counter and the statement's reserved ids continue above an id that was stored.
     pub async fn skip_past(&mut self, id: i128) -> Outcome {
+        if self.is_beyond_counter(id) {
+            return Ok(());
+        }
         let ids = &mut self.progress.ids;
         let step = ids.step.unwrap_or(1);
         if ids.next <= id && id > 0 {
@@ -58,6 +81,9 @@ impl<'a> Writer<'a> {
     /// Makes the table's counter continue above an id that was stored.
     pub(super) async fn raise_counter(&mut self, id: i128) -> Outcome {
         let Ok(stored @ 1..) = u64::try_from(id.min(u64::MAX.into())) else { return Ok(()) };
+        if self.is_beyond_counter(id) {
+            return Ok(());
+        }
         if self.plan.rules.uses_sequence {
             self.context.record_stored_id(self.table.identity.id, stored);
         } else if self.progress.ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
@@ -69,7 +95,8 @@ impl<'a> Writer<'a> {
     /// Returns a new hidden key. It comes from the AUTO_INCREMENT counter unless a column uses that.
     pub(super) async fn generate_hidden_key(&mut self) -> Outcome<Value<'a>> {
         let table = self.table;
-        match table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1, false)).flatten() {
+        let key = table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1, false));
+        match key.flatten().filter(|&key| key < HIGH_COUNTER) {
             Some(key) => Ok(to_value(key)),
             None => self.ask_for_id("generate_hidden_keys", 1).await,
         }

@@ -98,7 +98,10 @@ impl<'a> Writer<'a> {
                     }
                 };
             }
-            Some((at, _)) if read_id(row[at]) != 0 => self.progress.last_id = read_id(row[at]),
+            Some((at, _)) if read_id(row[at]) != 0 => {
+                self.check_id(at, row[at]).await?;
+                self.progress.last_id = read_id(row[at]);
+            }
             _ => {}
         }
         Ok(NewRow { values: row, generated_id })
