@@ -24,12 +24,27 @@ impl<'a> Writer<'a> {
         }
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);
+        let current = self.find_current(&key, row);
+        Ok(current.filter(|_| !self.plan.rules.has_repeated_rows || self.progress.visited.insert(key)))
+    }
+
+    /// Returns the transaction's version of the locked row with this key, or `None` if the transaction has removed it.
+    fn find_current(&self, key: &[u8], row: Row<'a>) -> Option<Row<'a>> {
         let transaction = self.context.transaction();
-        let current = match transaction.writes.get(table.identity.id).and_then(|writes| writes.get(&key)) {
+        match transaction.writes.get(self.table.identity.id).and_then(|writes| writes.get(key)) {
             Some(change) => change.after().map(|data| self.state.decode(self.arena.alloc_slice_copy(data))),
             None => Some(row),
-        };
-        Ok(current.filter(|_| !self.plan.rules.has_repeated_rows || self.progress.visited.insert(key)))
+        }
+    }
+
+    /// Reads a locked row again. A trigger or a stored function, which only Python runs, may have changed its parent.
+    async fn refresh(&mut self, row: Row<'a>) -> Outcome<Option<Row<'a>>> {
+        let table = self.table;
+        if self.exchange.is_none() || table.parents.is_empty() {
+            return Ok(Some(row));
+        }
+        let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);
+        Ok(self.find_current(&key, row))
     }
 
     /// Returns the row as it is stored, unless it is skipped.
@@ -74,7 +89,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Replaces the locked row `old`, with triggers and generated columns. Returns the row as it is stored.
-    pub async fn replace(&mut self, old: Row<'a>, new: Row<'a>) -> Outcome<Row<'a>> {
+    pub async fn replace(&mut self, mut old: Row<'a>, new: Row<'a>) -> Outcome<Row<'a>> {
         let (table, new) = (self.table, self.arena.alloc_slice_copy(new));
         if self.has_trigger(Timing::Before, Event::Update) {
             self.generate(table, new, true).await?;
@@ -84,12 +99,26 @@ impl<'a> Writer<'a> {
         } else if self.plan.rules.checks_nulls_last {
             self.enforce_not_null(new).await?;
         }
+        let current = if is_same(old, new) { Some(old) } else { self.refresh(old).await? };
+        if let Some(current) = current {
+            // As in InnoDB, the columns that the statement doesn't change keep what a cascade has given them.
+            for ((new, old), current) in new.iter_mut().zip(old).zip(current) {
+                if new.is_identical(old) {
+                    *new = *current;
+                }
+            }
+            old = current;
+        }
         if !is_same(old, new) || self.has_trigger(Timing::Before, Event::Update) {
             self.generate(table, new, false).await?;
         }
         if !is_same(old, new) {
             let mark = self.mark_writes();
-            let outcome = self.overwrite(old, new).await;
+            let mut outcome = self.overwrite(old, new).await;
+            if outcome.is_ok() && current.is_none() {
+                // A cascade had removed the row, so even its unchanged references may have lost their parents.
+                outcome = self.require_parents(table, new, None, None).await;
+            }
             self.undo_if_skipped(mark, outcome)?;
         }
         self.fire(Timing::After, Event::Update, old, new).await
@@ -111,8 +140,7 @@ impl<'a> Writer<'a> {
         }
         self.check(table, new, None).await?;
         self.require_parents(table, new, Some(old), None).await?;
-        self.cascade(table, old, Some(new)).await?;
-        self.write(table, Some(old), Some(new)).await?;
+        self.write_with_cascades(table, old, Some(new)).await?;
         match table.auto_increment {
             Some((at, _)) if old[at] == new[at] => Ok(()),
             // As in MySQL, an upsert keeps its reserved ids unless it has just used one of them.
@@ -162,14 +190,13 @@ impl<'a> Writer<'a> {
     /// Deletes a locked row. If IGNORE skips it, the writes of its BEFORE triggers stay, as in MySQL.
     pub(super) async fn delete_row(&mut self, old: Row<'a>) -> Outcome {
         self.fire(Timing::Before, Event::Delete, old, &[]).await?;
-        let mark = self.mark_writes();
-        let outcome = self.cascade(self.table, old, None).await;
+        let (current, mark) = (self.refresh(old).await?.unwrap_or(old), self.mark_writes());
+        let outcome = self.write_with_cascades(self.table, current, None).await;
         self.undo_if_skipped(mark, outcome)?;
-        self.write(self.table, Some(old), None).await?;
         self.fire(Timing::After, Event::Delete, old, &[]).await.map(|_| ())
     }
 
-    /// Deletes a locked row without regard to its children, which the caller passes to `cascade` later.
+    /// Deletes a locked row without regard to its children, which the caller passes to `cascade_deletion` later.
     pub async fn remove(&mut self, input: Input<'a>) -> Outcome {
         match self.find_target(input).await? {
             Some(old) => self.write(self.table, Some(old), None).await,

@@ -14,8 +14,16 @@ use crate::value::{Value, encode_values};
 
 const MAX_CASCADE_DEPTH: usize = 15;
 
-/// The rows whose cascades have led to the current one.
-type Path<'a> = Vec<(TableId, Row<'a>)>;
+/// A row of a table, and the image that replaces it unless it is deleted.
+type Change<'a> = (&'a Table, Row<'a>, Option<Row<'a>>);
+
+#[derive(Default)]
+struct Cascade<'a> {
+    /// The rows whose cascades have led to the current one. Each is written after its children.
+    path: Vec<(TableId, Row<'a>)>,
+    /// The changes that have a child in `path`. Its pending image would undo the cascade, so they are repeated later.
+    unfinished: Vec<Change<'a>>,
+}
 
 impl<'a> Writer<'a> {
     /// Returns whether two lists of values are equal in the referenced columns, so that 'Ann' can match 'ann'.
@@ -39,6 +47,16 @@ impl<'a> Writer<'a> {
     ) -> Outcome {
         let old =
             old.filter(|old| table.identity.key.parts.iter().all(|part| old[part.position] == row[part.position]));
+        self.require_changed_parents(table, row, old, cascading).await
+    }
+
+    async fn require_changed_parents(
+        &mut self,
+        table: &'a Table,
+        row: Row<'a>,
+        old: Option<Row<'a>>,
+        cascading: Option<&str>,
+    ) -> Outcome {
         for (number, key) in table.parents.iter().enumerate().filter(|_| self.context.flags.checks_foreign_keys) {
             let is_unchanged = old.is_some_and(|old| key.positions.iter().all(|&at| old[at] == row[at]));
             if is_unchanged || key.positions.iter().any(|&at| row[at].is_null()) || cascading == Some(key.name.as_str())
@@ -115,22 +133,50 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Applies the actions of the children's keys before `old` is replaced with `new`, or deleted.
-    pub async fn cascade(&mut self, table: &'a Table, old: Row<'a>, new: Option<Row<'a>>) -> Outcome {
-        if table.children.is_empty() || !self.context.flags.checks_foreign_keys {
-            return Ok(());
-        }
-        Box::pin(self.cascade_from(table, old, new, &mut Path::new())).await
-    }
-
-    async fn cascade_from(
+    /// Applies the actions of the children's keys, and replaces `old` with `new` or deletes it.
+    pub(super) async fn write_with_cascades(
         &mut self,
         table: &'a Table,
         old: Row<'a>,
         new: Option<Row<'a>>,
-        path: &mut Path<'a>,
     ) -> Outcome {
-        path.push((table.identity.id, old));
+        let is_changed = |key: &ForeignKey| new.is_none_or(|new| key.positions.iter().any(|&at| old[at] != new[at]));
+        if !self.context.flags.checks_foreign_keys || !table.children.iter().any(is_changed) {
+            return self.write(table, Some(old), new).await;
+        }
+        let mut cascade = Cascade::default();
+        Box::pin(self.cascade_from((table, old, new), &mut cascade)).await?;
+        self.write(table, Some(old), new).await?;
+        if let Some(new) = new {
+            // A new reference may be to a value that this very change has taken away.
+            Box::pin(self.require_changed_parents(table, new, Some(old), None)).await?;
+        }
+        self.finish(cascade).await
+    }
+
+    /// Applies the actions of the children's keys for a row that is already deleted.
+    pub async fn cascade_deletion(&mut self, table: &'a Table, old: Row<'a>) -> Outcome {
+        if table.children.is_empty() || !self.context.flags.checks_foreign_keys {
+            return Ok(());
+        }
+        self.finish(Cascade { path: Vec::new(), unfinished: vec![(table, old, None)] }).await
+    }
+
+    /// Carries out the unfinished changes, each of which counts as one level deeper than the one before.
+    async fn finish(&mut self, mut cascade: Cascade<'a>) -> Outcome {
+        let mut depth = 0;
+        while !cascade.unfinished.is_empty() {
+            for change in std::mem::take(&mut cascade.unfinished) {
+                cascade.path = vec![(change.0.identity.id, &[][..]); depth];
+                Box::pin(self.cascade_from(change, &mut cascade)).await?;
+            }
+            depth += 1;
+        }
+        Ok(())
+    }
+
+    async fn cascade_from(&mut self, (table, old, new): Change<'a>, cascade: &mut Cascade<'a>) -> Outcome {
+        cascade.path.push((table.identity.id, old));
         for (number, key) in table.children.iter().enumerate() {
             let (values, identity) = (self.pick(old, &key.positions), key.other.as_ref().ok_or(Declined::Constraint)?);
             let new_values = new.map(|new| self.pick(new, &key.positions));
@@ -143,9 +189,8 @@ impl<'a> Writer<'a> {
                 self.pace().await?;
                 let primary = self.identify(table, &identity.key, candidate).await?;
                 let Some(row) = self.lock_row(identity, primary, Mode::Exclusive).await? else { continue };
-                let is_being_deleted =
-                    new.is_none() && action != Action::Restrict && path.contains(&(identity.id, row));
-                if is_being_deleted
+                let is_pending = action != Action::Restrict && cascade.path.contains(&(identity.id, row));
+                if (is_pending && new.is_none())
                     || !self.are_linked(table, key, values, self.pick(row, &key.other_positions)).await?
                 {
                     continue;
@@ -154,9 +199,13 @@ impl<'a> Writer<'a> {
                     self.ask(("postpone_referenced", Declined::Constraint), table, &[to_value(number)], &[old]).await?;
                     break;
                 }
-                if action == Action::Restrict || path.len() > MAX_CASCADE_DEPTH {
+                if action == Action::Restrict || cascade.path.len() > MAX_CASCADE_DEPTH {
                     let place = [to_value(number), to_value(u8::from(action != Action::Restrict))];
                     return Err(self.refuse("refuse_referenced", table, &place, &[old]).await);
+                }
+                if is_pending {
+                    cascade.unfinished.push((table, old, new));
+                    continue;
                 }
                 let child = self.describe_child(key, identity.id).await?;
                 let image = match (action, new_values) {
@@ -164,11 +213,11 @@ impl<'a> Writer<'a> {
                     (Action::Cascade, Some(_)) => Some(self.follow(table, number, child, old, row, new_values).await?),
                     _ => Some(self.follow(table, number, child, old, row, None).await?),
                 };
-                Box::pin(self.cascade_from(child, row, image, path)).await?;
+                Box::pin(self.cascade_from((child, row, image), cascade)).await?;
                 self.write(child, Some(row), image).await?;
             }
         }
-        path.pop();
+        cascade.path.pop();
         Ok(())
     }
 

@@ -58,7 +58,7 @@ impl<'a> Writer<'a> {
             Operation::Replace => return self.replace(&row[..row.len() / 2], &row[row.len() / 2..]).await.map(Some),
             Operation::Overwrite => self.overwrite(&row[..row.len() / 2], &row[row.len() / 2..]).await?,
             Operation::Remove => self.remove(input).await?,
-            Operation::Cascade => self.cascade(table, row, None).await?,
+            Operation::Cascade => self.cascade_deletion(table, row).await?,
             Operation::RequireParents => self.require_parents(table, row, None, None).await?,
             Operation::Claim => {
                 let [number, is_shared, row @ ..] = row else { return Err(Declined::Value.into()) };

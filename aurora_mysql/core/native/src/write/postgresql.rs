@@ -61,7 +61,7 @@ impl<'a> Writer<'a> {
             self.remove(Input { values, ..Input::default() }).await?;
         }
         for &row in rows {
-            self.cascade(self.table, row, None).await?;
+            self.cascade_deletion(self.table, row).await?;
         }
         Ok(())
     }
