@@ -13,6 +13,7 @@ from pathlib import Path
 
 import uvloop
 
+from aurora_mysql.cluster.fleet import quarantine
 from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.instance import Instance
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlFactory
@@ -22,15 +23,28 @@ from aurora_mysql.cluster.process.logs import log_loop_exception, redact_uncaugh
 from aurora_mysql.cluster.router.service import RouterService
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
+from aurora_mysql.core._native import watch_quarantine
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError
+from aurora_mysql.sql.context.quarantine import bind_to_running
 from aurora_mysql.sql.executor.planning_threads import install_unraisable_hook
 from aurora_mysql.util import recursion_limit
+from aurora_mysql.util.threads import ThreadPool
 
 log = logging.getLogger("aurora_mysql.cluster.instance_main")
 
 _SWITCH_INTERVAL_S = 0.001
+
+
+def _start_quarantine(directory: DataDir, root: RootKey | None) -> None:
+    # Without a secret key, a digest would confirm a guess of the statement's values.
+    key = b"" if root is None else root.derive("statement quarantine", b"")
+    ThreadPool.wrap_job = bind_to_running
+    try:
+        watch_quarantine(quarantine.get_directory(directory.run), key, root is not None)
+    except OSError as error:
+        log.warning("this process may not refuse statements that have crashed an instance: %s", error)
 
 
 def main(arguments: Sequence[str], postgresql: PostgresqlFactory | None = None) -> int:
@@ -55,6 +69,7 @@ def main(arguments: Sequence[str], postgresql: PostgresqlFactory | None = None) 
         redact_uncaught_exceptions()
     malloc_tuning.configure_malloc()
     install_unraisable_hook()
+    _start_quarantine(directory, root)
     # The event loop may wait this long for a worker thread to release the GIL, which adds to every latency.
     sys.setswitchinterval(_SWITCH_INTERVAL_S)
     recursion_limit.raise_recursion_limit()

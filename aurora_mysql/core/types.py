@@ -20,6 +20,8 @@ class SessionOptions(NamedTuple):
     cache: StatementCache
     #: Identifies the session in its records.
     client: object
+    #: The current database, as a part of each statement's identity.
+    database: bytes
     #: The protocol's status flags outside a transaction.
     status: int
     deprecates_eof: bool

@@ -6,8 +6,9 @@ import asyncio
 import logging
 import threading
 from collections.abc import Callable
-from concurrent.futures import Executor, ThreadPoolExecutor
-from typing import TypeVar
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from functools import partial
+from typing import Any, ClassVar, TypeVar
 
 _T = TypeVar("_T")
 
@@ -53,6 +54,9 @@ class ThreadPool(ThreadPoolExecutor):
         RuntimeError: the initial threads can't be started.
     """
 
+    #: Wraps each job on the submitting thread. An instance uses this to tell the core which statement a job belongs to.
+    wrap_job: ClassVar[Callable[[Callable[[], Any]], Callable[[], Any]] | None] = None
+
     def __init__(self, max_threads: int, name: str, *, min_threads: int = 1) -> None:
         super().__init__(max_threads, thread_name_prefix=name)
         self._name = name
@@ -64,6 +68,10 @@ class ThreadPool(ThreadPoolExecutor):
             self._is_started = True
         finally:
             release.set()
+
+    def submit(self, fn: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
+        job, wrap = partial(fn, *args, **kwargs), ThreadPool.wrap_job
+        return super().submit(job if wrap is None else wrap(job))
 
     def _adjust_thread_count(self) -> None:
         # The work is already queued and will run, so the caller must not see a failure.

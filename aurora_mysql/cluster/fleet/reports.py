@@ -35,6 +35,7 @@ class Report:
         etcd_fault: why its etcd member does not run (see etcd_health.py); empty if it runs, or there is none.
         link_targets: its instances that accept links from routers and forwarding readers.
         checkpoint_rank: that of the instance that would take its checkpoint; 0 without one, or in an earlier release.
+        quarantined: the statements that have recently aborted an instance (see quarantine.py).
     """
 
     version: tuple[int, int, int]
@@ -52,6 +53,7 @@ class Report:
     etcd_fault: str = ""
     link_targets: tuple[str, ...] = ()
     checkpoint_rank: int = 0
+    quarantined: tuple[str, ...] = ()
 
     @property
     def readers(self) -> list[str]:

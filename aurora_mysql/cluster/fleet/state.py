@@ -10,7 +10,7 @@ import time
 from typing import Any
 
 import aurora_mysql
-from aurora_mysql.cluster.fleet import election, etcd
+from aurora_mysql.cluster.fleet import election, etcd, quarantine
 from aurora_mysql.cluster.fleet.election import ElectionView, Writer
 from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.peers import Peer
@@ -122,7 +122,21 @@ class FleetState:
             self.etcd.own_fault,
             tuple(m.id for m in members if m.link_target is not None),
             0 if (worker := supervisor.choose_checkpoint_worker()) is None else worker.checkpoint_rank,
+            self._list_quarantined(),
         )
+
+    def _list_quarantined(self) -> tuple[str, ...]:
+        try:
+            return quarantine.list_names(quarantine.get_directory(self._directory.run))
+        except OSError as error:
+            self._log_once("quarantine", logging.WARNING, "failed to list the statements in quarantine: %s", error)
+            return ()
+
+    def _copy_quarantined(self, report: Report) -> None:
+        try:
+            quarantine.add_names(quarantine.get_directory(self._directory.run), report.quarantined)
+        except OSError as error:
+            self._log_once("quarantine", logging.WARNING, "failed to put a statement in quarantine: %s", error)
 
     def view(self) -> ElectionView:
         roster = self.node_dir.roster
@@ -148,6 +162,7 @@ class FleetState:
         view = self.view()
         for report in view.reports.values():
             self.record_claim(report.claim)
+            self._copy_quarantined(report)
             self._supervisor.epoch = max(self._supervisor.epoch, report.epoch)
         before, self.writer = self.writer, election.current_writer(view, self.writer)
         if self.writer != before:

@@ -19,6 +19,7 @@ from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
 
@@ -58,6 +59,7 @@ class NativeSession:
         options = SessionOptions(
             statements.cache,
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
+            encode_text(ctx.database),
             status=0,
             deprecates_eof=False,
             max_command_bytes=min(_MAX_REQUEST_BYTES, self._channel.max_message_bytes),

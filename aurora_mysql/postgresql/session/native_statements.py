@@ -97,4 +97,4 @@ def _compile(session: Session, entry: CachedStatement) -> _native.Statement | No
     tag.prepared = PreparedStatement(entry.text, entry.declared_types, statement.param_types, statement.fields)
     fields = None if statement.fields is None else list(map(messages.encode_field, statement.fields))
     parameters = messages.encode_ints(statement.param_types, 4)
-    return _native.Statement.for_postgresql(action, tag, command_tag, parameters, fields)
+    return _native.Statement.for_postgresql(action, tag, statement.sql.encode(), command_tag, parameters, fields)

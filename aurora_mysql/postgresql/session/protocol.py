@@ -14,6 +14,7 @@ from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.portals import Portal
 from aurora_mysql.postgresql.session.recording import Recording, convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
+from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined, run_as
 
 _THREAD_THRESHOLD_CHARS = 8192
 #: Query, Sync and FunctionCall are answered with ReadyForQuery, also after an error.
@@ -86,7 +87,11 @@ class MessageHandler:
         return Recording(session.executor.services, session.ctx, sql, params, session.settings.statement_timeout_s)
 
     async def _query(self, reader: Reader) -> None:
-        statements = await self._split(reader.read_string())
+        text = reader.read_string()
+        await run_as(identify(self._session.ctx, text.encode()), self._run_query(text))
+
+    async def _run_query(self, text: str) -> None:
+        statements = await self._split(text)
         self._session.unprepare("")
         self._session.is_in_batch |= len(statements) > 1
         for offset, sql in statements:
@@ -113,6 +118,7 @@ class MessageHandler:
     async def _run_text(self, sql: str, *, is_last: bool) -> None:
         session = self._session
         with self._record(sql) as recording:
+            refuse_if_quarantined()
             entry, params = await session.look_up_text(sql)
             prepared, recording.shape = session.describe(entry.statement), entry.shape
             formats = [TEXT] * len(prepared.fields or ())
@@ -169,7 +175,14 @@ class MessageHandler:
     async def _execute(self, reader: Reader) -> None:
         session, name, max_rows = self._session, reader.read_name(), max(reader.read_int(4, signed=True), 0)
         portal = session.portals.get(name)
+        values = [value.encode() if isinstance(value, str) else value for value in portal.params]
+        statement = identify(session.ctx, portal.prepared.sql.encode(), values)
+        await run_as(statement, self._run_portal(portal, name, max_rows))
+
+    async def _run_portal(self, portal: Portal, name: str, max_rows: int) -> None:
+        session = self._session
         with self._record(portal.prepared.sql, portal.params) as recording:
+            refuse_if_quarantined()
             session.check_usable(portal.prepared.sql)
             if portal.tag is None:
                 session.is_in_batch |= self._client.peek() != b"S"

@@ -6,17 +6,18 @@ import asyncio
 import logging
 import sys
 from abc import abstractmethod
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Coroutine
 from functools import partial
 from typing import Any
 
-from aurora_mysql.core._native import Session
+from aurora_mysql.core._native import Session, StatementIdentity
 from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase, ProxiedClient
 from aurora_mysql.session.mysql.server_state import ServerState
 from aurora_mysql.session.tls import TlsContext
+from aurora_mysql.sql.context.quarantine import run_as
 
 log = logging.getLogger(__name__)
 
@@ -55,21 +56,22 @@ class Channel(PacketChannel):
     def start(self, work: Coroutine[Any, Any, None]) -> None:
         """Run the rest of a command as a task. No other command is processed until it ends."""
         self.busy = True
-        self._task = self.loop.create_task(self._run(work))
+        self._task = self.loop.create_task(self._run(run_as(StatementIdentity.get_running(), work)))
 
     def start_eagerly(self, work: Coroutine[Any, Any, None]) -> None:
         """Run `work` synchronously until it first suspends, unless admission control defers it."""
+        steps = run_as(StatementIdentity.get_running(), work)
         if not self.server.admission.try_admit():
             self.busy = True
-            self.server.admission.defer(partial(self._start_deferred, work))
+            self.server.admission.defer(partial(self._start_deferred, steps))
             return
         self.busy = self._eager = True
         try:
-            self._task = run_eagerly(self.loop, self._run(work))
+            self._task = run_eagerly(self.loop, self._run(steps))
         finally:
             self._eager = False
 
-    def _start_deferred(self, work: Coroutine[Any, Any, None]) -> None:
+    def _start_deferred(self, work: Awaitable[None]) -> None:
         self._task = run_eagerly(self.loop, self._run(work))
 
     def defer_response(self) -> None:
@@ -92,7 +94,7 @@ class Channel(PacketChannel):
         if self.phase == Phase.COMMAND and (self._unread_bytes or self._reading_paused):
             self.loop.call_soon(self.process)
 
-    async def _run(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run(self, work: Awaitable[None]) -> None:
         try:
             await work
         except MySQLError as exc:

@@ -26,6 +26,7 @@ from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
@@ -99,25 +100,12 @@ class CommandHandler(ResponseWriter):
             return None
         code = payload[0] if payload else -1
         if code == 0x17:
-            if self.statements.try_execute_natively(payload):
-                return None
-        elif code == 0x03:
-            if len(payload) > THREAD_DECODE_THRESHOLD_BYTES:
-                self.native.decline(PythonReason.TOO_LARGE)
-                self._begin()
-                self._run_long(payload)
-                return None
-            # Some clients include the C string's terminating NUL in the SQL text.
-            sql = self.decode(payload[1:].rstrip(b"\0"))
-            normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
-            if normalized is None:
-                self.native.decline(PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT)
-            elif self.native.try_query(payload, sql, normalized):
-                return None
-            self._begin()
-            self.run_text(sql, normalized)
+            self.statements.identify_execution(payload).call(self._execute, payload)
             return None
-        elif code == 0x16:
+        if code == 0x03:
+            identify(self.ctx, payload).call(self._query, payload)
+            return None
+        if code == 0x16:
             data = self.statements.try_prepare_cached(payload)
             if data is not None:
                 return data
@@ -141,7 +129,28 @@ class CommandHandler(ResponseWriter):
         if counted:
             self._status["Questions"] += 1
 
+    def _execute(self, payload: bytes) -> None:
+        if not self.statements.try_execute_natively(payload):
+            self._begin()
+            self.statements.execute(payload)
+
     # --- COM_QUERY ---
+
+    def _query(self, payload: bytes) -> None:
+        if len(payload) > THREAD_DECODE_THRESHOLD_BYTES:
+            self.native.decline(PythonReason.TOO_LARGE)
+            self._begin()
+            self._run_long(payload)
+            return
+        # Some clients include the C string's terminating NUL in the SQL text.
+        sql = self.decode(payload[1:].rstrip(b"\0"))
+        normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
+        if normalized is None:
+            self.native.decline(PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT)
+        elif self.native.try_query(payload, sql, normalized):
+            return
+        self._begin()
+        self.run_text(sql, normalized)
 
     def run_text(self, sql: str, normalized: Cut | None = None) -> None:
         """Run SQL text: eagerly if `normalized` is in the text cache, otherwise as a task."""
@@ -151,6 +160,7 @@ class CommandHandler(ResponseWriter):
         ctx.info = sql
         ctx.wire_format = "text"
         self.server.services.statements.begin(ctx, "Query", sql)
+        refuse_if_quarantined()
         if self.password_expired:
             self._check_sandbox(sql)
         else:
@@ -170,6 +180,7 @@ class CommandHandler(ResponseWriter):
         async def work() -> None:
             codec = detect_codec(payload, ctx.variables.get("character_set_client"), 1)
             sql = ctx.info = running.sql = await asyncio.to_thread(decode_long, payload, codec, 1)
+            refuse_if_quarantined()
             if self.password_expired:
                 self._check_sandbox(sql)
             await self._run_text(sql)
@@ -294,7 +305,6 @@ _COMMANDS: dict[int, Callable[[CommandHandler, bytes], None]] = {
     0x0E: CommandHandler._ping,
     0x11: CommandHandler._change_user,
     0x16: lambda handler, payload: handler.statements.prepare(payload),
-    0x17: lambda handler, payload: handler.statements.execute(payload),
     0x18: lambda handler, payload: handler.statements.send_long_data(payload),
     0x1A: lambda handler, payload: handler.statements.reset(payload),
     0x1B: CommandHandler._set_option,

@@ -28,6 +28,7 @@ from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
@@ -230,6 +231,7 @@ class NativeSession:
         options = SessionOptions(
             native.cache,
             ClientTag(identify_client(ctx), ctx.long_query_time_s),
+            encode_text(ctx.database),
             statements.settings_flags(ctx),
             self._handler.deprecate_eof,
             max_command_bytes=min(MAX_CACHED_CHARS, self._channel.max_packet_bytes),

@@ -7,6 +7,7 @@ import weakref
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from aurora_mysql.core._native import StatementIdentity
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.native_session import NativeSession
 from aurora_mysql.session.mysql.protocol import constants
@@ -19,11 +20,14 @@ from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
+from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined
 from aurora_mysql.sql.result import LocalInfile, ResultSet, Value
 from aurora_mysql.util.closing_stream import close
 
 CURSOR_READ_ONLY = 1
 _NATIVE_ROOM = 8
+#: The position of the bitmap of NULLs in COM_STMT_EXECUTE.
+_NULLS_OFFSET = 10
 #: The errors of KILL QUERY and of max_execution_time.
 _INTERRUPTIONS = (1317, 3024)
 
@@ -179,6 +183,15 @@ class PreparedStatements:
 
     # --- COM_STMT_EXECUTE ---
 
+    def identify_execution(self, payload: bytes) -> StatementIdentity:
+        """Return the identity of the command's statement. It leaves out the types, which clients send only once."""
+        if (statement := self._statements.get(int.from_bytes(payload[1:5], "little"))) is None:
+            return identify(self._handler.ctx, payload)
+        end = _NULLS_OFFSET + (statement.param_count + 7) // 8
+        start = end + 1 + (2 * statement.param_count if payload[end : end + 1] == b"\1" else 0)
+        values = (payload[_NULLS_OFFSET:end], payload[start:], *map(bytes, statement.long_data.values()))
+        return identify(self._handler.ctx, encode_text(statement.sql), values)
+
     def try_execute_natively(self, payload: bytes) -> bool:
         """Start the command in the native core. Return False if Python must run it."""
         statement = self._statements.get(statement_id := int.from_bytes(payload[1:5], "little"))
@@ -207,6 +220,7 @@ class PreparedStatements:
             codec = codec_of(handler.ctx.variables.get("character_set_client"))
             params, statement.types = read_parameters(reader, statement.param_count, statement.types, long_data, codec)
         running.params = params
+        refuse_if_quarantined()
         results = self._executor.call_prepared(handler.ctx, statement.prepared, params)
         if results is not None:
             self._connection.start(handler.send_all(results, binary=True))

@@ -12,6 +12,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
@@ -132,7 +133,7 @@ class NativeStatements:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
         sql, (sql_mode, _) = key[:2]
         if (text := self._prepared.get((sql, sql_mode))) is None:
-            text = self._prepared[sql, sql_mode] = _native.PreparedText()
+            text = self._prepared[sql, sql_mode] = _native.PreparedText(encode_text(str(sql)))
         return text
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:

@@ -25,6 +25,8 @@ pub enum Declined {
     LockWait,
     ManyRows,
     NotInRowStore,
+    /// The computation of a value has panicked. If it does so on the event loop too, the statement fails.
+    Panic,
     SessionState,
     TransactionControl,
     Trigger,
@@ -48,7 +50,7 @@ impl Declined {
             Self::SessionState => "session_state",
             Self::TransactionControl => "transaction_control",
             Self::Trigger => "table",
-            Self::Value => "value",
+            Self::Panic | Self::Value => "value",
         })
     }
 }

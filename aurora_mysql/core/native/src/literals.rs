@@ -3,6 +3,8 @@
 //! The scan reads quotes and comments as the tokenizer in `sql/parse/tokens/statement.py` does, and gives up where that
 //! depends on more than the text. The planner caches a text only after that tokenizer has found the same literals.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use std::borrow::Cow;
 
 use crate::value::Value;
@@ -34,15 +36,16 @@ impl<'a> Query<'a> {
     pub fn parse(sql: &'a [u8]) -> Option<Self> {
         str::from_utf8(sql).ok()?;
         let mut query = Self { key: Vec::with_capacity(sql.len()), ..Self::default() };
-        let mut rest = &sql[measure_comments(sql)..];
-        let first_word = count_while(rest, u8::is_ascii_alphabetic);
-        if let gap @ 1.. = measure_comments(&rest[first_word..]) {
-            query.key.extend_from_slice(&rest[..first_word]);
-            rest = &rest[first_word + gap..];
+        let mut rest = skip_comments(sql);
+        let (first_word, after) = split_while(rest, u8::is_ascii_alphabetic);
+        let code = skip_comments(after);
+        if code.len() < after.len() {
+            query.key.extend_from_slice(first_word);
+            rest = code;
             query.key.extend((!is_end(rest)).then_some(b' '));
         }
         if let Some((start, name)) = find_savepoint_name(rest).filter(|_| query.key.is_empty()) {
-            query.key.extend_from_slice(&rest[..start]);
+            query.key.extend_from_slice(rest.get(..start)?);
             query.add(b'n', Literal::Plain(Value::Text(name)));
             return Some(query);
         }
@@ -51,7 +54,7 @@ impl<'a> Query<'a> {
                 query.key.truncate(query.key.trim_ascii_end().len());
                 break;
             }
-            rest = &rest[query.read_token(rest)?..];
+            rest = rest.get(query.read_token(rest)?..)?;
         }
         Some(query)
     }
@@ -69,11 +72,11 @@ impl<'a> Query<'a> {
     fn read_token(&mut self, text: &'a [u8]) -> Option<usize> {
         let length = match text {
             [b'\'' | b'"', ..] => return self.read_string(text),
-            [b'`', rest @ ..] => rest.iter().position(|&byte| byte == b'`')? + 2,
-            [b'x' | b'X' | b'b' | b'B', b'\'', rest @ ..] => {
-                let digits = &rest[..count_while(rest, u8::is_ascii_hexdigit)];
-                let length = rest[digits.len()..].starts_with(b"'").then_some(digits.len() + 3)?;
-                if text[0].eq_ignore_ascii_case(&b'x') && digits.len().is_multiple_of(2) && self.try_add_hex(digits) {
+            [b'`', rest @ ..] => rest.iter().position(|&byte| byte == b'`')?.checked_add(2)?,
+            [base @ (b'x' | b'X' | b'b' | b'B'), b'\'', rest @ ..] => {
+                let (digits, after) = split_while(rest, u8::is_ascii_hexdigit);
+                let length = digits.len().checked_add(3).filter(|_| after.starts_with(b"'"))?;
+                if base.eq_ignore_ascii_case(&b'x') && digits.len().is_multiple_of(2) && self.try_add_hex(digits) {
                     return Some(length);
                 }
                 length
@@ -81,16 +84,16 @@ impl<'a> Query<'a> {
             [b'0'..=b'9', ..] => return self.read_number(text),
             [first, ..] if continues_name(first) => count_while(text, continues_name),
             [b'/', b'*', rest @ ..] => {
-                let inner = &rest[..rest.windows(2).position(|pair| pair == b"*/")?];
+                let inner = rest.get(..rest.windows(2).position(|pair| pair == b"*/")?)?;
                 // A version comment holds code, in which these could hide its end.
                 let is_unsure = inner.starts_with(b"!") && inner.iter().any(|byte| b"'\"`#;?-/".contains(byte));
-                (!is_unsure).then_some(inner.len() + 4)?
+                inner.len().checked_add(4).filter(|_| !is_unsure)?
             }
             [b'-', b'-', 0x80..=0xff, ..] | [b';' | b'?' | b'\\', ..] => return None,
             [b'-' | b'#', ..] => measure_comment(text).unwrap_or(1),
             _ => 1,
         };
-        self.key.extend_from_slice(&text[..length]);
+        self.key.extend_from_slice(text.get(..length)?);
         Some(length)
     }
 
@@ -102,8 +105,8 @@ impl<'a> Query<'a> {
     /// Adds the digits of a hexadecimal literal in a position from which `sql/parse/rewrites/lifted_values.py` takes it.
     fn try_add_hex(&mut self, digits: &'a [u8]) -> bool {
         let before = self.key.trim_ascii_end();
-        let introducer = before.last_chunk::<7>().filter(|word| word.eq_ignore_ascii_case(b"_binary"));
-        let before = before[..before.len() - introducer.map_or(0, |word| word.len())].trim_ascii_end();
+        let introducer = before.split_last_chunk::<7>().filter(|(_, word)| word.eq_ignore_ascii_case(b"_binary"));
+        let before = introducer.map_or(before, |(start, _)| start).trim_ascii_end();
         let is_lifted = before.last().is_some_and(|byte| b"=<>(,".contains(byte));
         if is_lifted {
             self.has_unusual_spelling = true;
@@ -113,24 +116,25 @@ impl<'a> Query<'a> {
     }
 
     fn read_string(&mut self, text: &'a [u8]) -> Option<usize> {
-        let (quote, mut at, mut has_escapes) = (text[0], 1, false);
-        loop {
-            at += text.get(at..)?.iter().position(|&byte| byte == quote || byte == b'\\')?;
-            if text[at] == quote && text.get(at + 1) != Some(&quote) {
-                break;
+        let ((&quote, mut rest), mut has_escapes) = (text.split_first()?, false);
+        let after = loop {
+            match rest.get(rest.iter().position(|&byte| byte == quote || byte == b'\\')?..)? {
+                [first, after @ ..] if *first == quote && after.first() != Some(&quote) => break after,
+                escape => (rest, has_escapes) = (escape.get(2..)?, true),
             }
-            (at, has_escapes) = (at + 2, true);
-        }
-        let value = if has_escapes { unescape(&text[1..at], quote).into() } else { text[1..at].into() };
+        };
+        let length = text.len().checked_sub(after.len())?;
+        let [_, inner @ .., _] = text.get(..length)? else { return None };
+        let value = if has_escapes { unescape(inner, quote).into() } else { inner.into() };
         self.has_unusual_spelling |= has_escapes || quote == b'"';
         // With ANSI_QUOTES, double quotes enclose a name.
         self.add(if quote == b'"' { b'q' } else { b's' }, Literal::Text(value));
-        Some(at + 1)
+        Some(length)
     }
 
     fn read_number(&mut self, text: &'a [u8]) -> Option<usize> {
-        let word = &text[..count_while(text, continues_name)];
-        let (whole, fraction) = word.split_at(count_while(word, u8::is_ascii_digit));
+        let (word, _) = split_while(text, continues_name);
+        let (whole, fraction) = split_while(word, u8::is_ascii_digit);
         let is_fraction = |digits: &[u8]| digits.len() <= MAX_FRACTION_DIGITS && digits.iter().all(u8::is_ascii_digit);
         let literal = match (whole, fraction) {
             ([b'0', _, ..], _) => return None,
@@ -156,11 +160,13 @@ impl<'a> Query<'a> {
     }
 
     fn read_double(&mut self, text: &'a [u8], word: &[u8]) -> Option<usize> {
-        let length = match &text[word.len() - 1..] {
-            [b'e' | b'E', b'+' | b'-', rest @ ..] => word.len() + 1 + count_while(rest, continues_name),
+        let length = match text.get(word.len().checked_sub(1)?..)? {
+            [b'e' | b'E', b'+' | b'-', rest @ ..] => {
+                text.len().checked_sub(split_while(rest, continues_name).1.len())?
+            }
             _ => word.len(),
         };
-        match parse::<f64>(&text[..length]) {
+        match parse::<f64>(text.get(..length)?) {
             Some(number) => self.add(b'f', Literal::Plain(Value::Float(number.is_finite().then_some(number)?))),
             None if length == word.len() => self.key.extend_from_slice(word),
             None => return None,
@@ -175,8 +181,9 @@ fn find_savepoint_name(sql: &[u8]) -> Option<(usize, &[u8])> {
     let starts_with =
         |text: &[u8], word: &str| text.get(..word.len()).is_some_and(|one| one.eq_ignore_ascii_case(word.as_bytes()));
     let start = ["SAVEPOINT ", "RELEASE SAVEPOINT "].into_iter().find(|words| starts_with(sql, words))?.len();
-    let quoted = sql[start..].strip_prefix(b"`").and_then(|name| name.strip_suffix(b"`"));
-    let name = quoted.unwrap_or(&sql[start..]);
+    let rest = sql.get(start..)?;
+    let quoted = rest.strip_prefix(b"`").and_then(|name| name.strip_suffix(b"`"));
+    let name = quoted.unwrap_or(rest);
     let is_word =
         name.first()?.is_ascii_alphabetic() && name.iter().all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
     // The only reserved words with a digit are INT1, FLOAT4 and the like.
@@ -194,6 +201,11 @@ fn count_while(text: &[u8], test: fn(&u8) -> bool) -> usize {
 }
 
 #[inline]
+fn split_while(text: &[u8], test: fn(&u8) -> bool) -> (&[u8], &[u8]) {
+    text.split_at(count_while(text, test))
+}
+
+#[inline]
 fn continues_name(byte: &u8) -> bool {
     byte.is_ascii_alphanumeric() || !byte.is_ascii() || matches!(byte, b'_' | b'$' | b'.' | b'@')
 }
@@ -202,28 +214,26 @@ fn continues_name(byte: &u8) -> bool {
 fn measure_comment(text: &[u8]) -> Option<usize> {
     match text {
         [b'/', b'*', b'!' | b'+', ..] => None,
-        [b'/', b'*', rest @ ..] => rest.windows(2).position(|pair| pair == b"*/").map(|end| end + 4),
+        [b'/', b'*', rest @ ..] => rest.windows(2).position(|pair| pair == b"*/")?.checked_add(4),
         [b'#', ..] | [b'-', b'-'] | [b'-', b'-', ..=b' ', ..] => Some(count_while(text, |&byte| byte != b'\n')),
         _ => None,
     }
 }
 
-/// Returns the length of the comments at the start of `text` with the space around them, or 0 if there is none.
-fn measure_comments(text: &[u8]) -> usize {
-    let mut end = 0;
-    loop {
-        let start = end + count_while(&text[end..], u8::is_ascii_whitespace);
-        match measure_comment(&text[start..]) {
-            Some(length) => end = start + length,
-            None => return if end == 0 { 0 } else { start },
-        }
+/// Returns `text` without the comments at its start and the space around them. Space by itself stays.
+pub fn skip_comments(text: &[u8]) -> &[u8] {
+    let mut rest = text;
+    let skip_one = |text| measure_comment(text).and_then(|length| <[u8]>::get(text, length..));
+    while let Some(after) = skip_one(rest.trim_ascii_start()) {
+        rest = after.trim_ascii_start();
     }
+    rest
 }
 
 /// Returns true if `text` has only comments, space and semicolons.
 fn is_end(mut text: &[u8]) -> bool {
     loop {
-        match text[measure_comments(text)..].trim_ascii_start() {
+        match skip_comments(text).trim_ascii_start() {
             [b';', rest @ ..] => text = rest,
             rest => return rest.is_empty(),
         }

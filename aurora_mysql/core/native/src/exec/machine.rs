@@ -23,6 +23,7 @@ use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
 use crate::error::Error;
 use crate::ids::TableId;
 use crate::key::{OrderedColumn, OrderedIndex};
+use crate::panics::{contain, inject};
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
 
@@ -146,6 +147,7 @@ impl Drop for State<'_> {
 
 impl<'a> State<'a> {
     pub fn new(program: &'a Program, arena: &'a Bump, params: Row<'a>, snapshots: Vec<Option<TableSnapshot>>) -> Self {
+        inject("a read", params);
         let code = &program.code;
         let registers = arena.alloc_slice_fill_copy(code.register_count, Value::Null);
         registers.iter_mut().zip(params).for_each(|(register, value)| *register = *value);
@@ -252,11 +254,9 @@ impl<'a> State<'a> {
         self.charge(CALL_WORK + if text.is_ascii() { text.len() / 8 } else { text.len() * COLLATION_WORK_PER_BYTE })?;
         let (collation, key) = (&*self.program.collations[collation], &mut self.key);
         key.clear();
-        if is_sorted {
-            collation.append_sort_key(key, text);
-        } else {
-            collation.append_equality_key(key, text);
-        }
+        contain(|| {
+            if is_sorted { collation.append_sort_key(key, text) } else { collation.append_equality_key(key, text) }
+        })?;
         Ok(Value::Text(self.arena.alloc_slice_copy(key)))
     }
 }
@@ -319,7 +319,11 @@ impl<'a> Execution<'a, '_> {
                         _ => state.collect(registers),
                     };
                     state.charge(CALL_WORK + arguments.iter().map(Value::count_bytes).sum::<usize>() / 4)?;
-                    let Some(result) = function.call(arguments, &environment) else {
+                    let compute = || {
+                        inject("a function", arguments);
+                        function.call(arguments, &environment)
+                    };
+                    let Some(result) = contain(compute)? else {
                         let call = fallback.as_ref().ok_or(Declined::Value)?;
                         return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
                     };
@@ -329,7 +333,8 @@ impl<'a> Execution<'a, '_> {
                 Compare(to, comparison, left, right) => {
                     let (left, right) = (state.registers[*left], state.registers[*right]);
                     state.work += left.count_bytes().min(right.count_bytes()) / BYTES_PER_WORK;
-                    state.registers[*to] = compare::test(*comparison, left, right).ok_or(Declined::Value)?;
+                    state.registers[*to] =
+                        contain(|| compare::test(*comparison, left, right))?.ok_or(Declined::Value)?;
                 }
                 EqualityKey(to, from, collation) => {
                     state.registers[*to] = state.compute_key(*collation, state.registers[*from], false)?;
@@ -391,7 +396,7 @@ impl<'a> Execution<'a, '_> {
                 },
                 Relevance(to, search, columns) => {
                     let (search, columns) = (state.registers[*search], state.collect(columns));
-                    self.state.registers[*to] = self.rank(search, columns)?;
+                    self.state.registers[*to] = contain(|| self.rank(search, columns))??;
                 }
 
                 Clear(buffer) => state.buffers[*buffer] = Buffer::default(),
@@ -408,17 +413,19 @@ impl<'a> Execution<'a, '_> {
                     state.charge(data.len())?;
                     state.buffers[*buffer].rows = state.decode(data).chunks(1).collect();
                 }
-                Sort(buffer, order) => state.sort(*buffer, order)?,
+                Sort(buffer, order) => contain(|| state.sort(*buffer, order))??,
                 Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
                 NextBuffered(cursor, registers, label) => {
                     jump = (!state.next_buffered(*cursor, registers)?).then_some(label);
                 }
-                CountKey(to, buffer, key, step) => state.registers[*to] = state.count_key(*buffer, key, *step)?,
+                CountKey(to, buffer, key, step) => {
+                    state.registers[*to] = contain(|| state.count_key(*buffer, key, *step))??
+                }
 
-                Group(buffer, key, saved, count) => state.select_group(*buffer, key, saved, *count)?,
-                Accumulate(buffer, number, aggregate) => state.accumulate(*buffer, *number, aggregate)?,
-                FinishGroups(buffer, functions) => state.finish_groups(*buffer, functions)?,
-                Window(buffer, window) => state.compute_window(*buffer, window)?,
+                Group(buffer, key, saved, count) => contain(|| state.select_group(*buffer, key, saved, *count))??,
+                Accumulate(buffer, number, aggregate) => contain(|| state.accumulate(*buffer, *number, aggregate))??,
+                FinishGroups(buffer, functions) => contain(|| state.finish_groups(*buffer, functions))??,
+                Window(buffer, window) => contain(|| state.compute_window(*buffer, window))??,
             }
             if let Some(label) = jump {
                 self.state.position = code.labels[*label];

@@ -12,6 +12,7 @@ use crate::inverted::text_query::{Mode, Query, TermId};
 use crate::inverted::words::Tokenizer;
 use crate::inverted::{Splitter, encode_text};
 use crate::key::STRING_END;
+use crate::panics::contain;
 use crate::value::Value;
 
 /// Splitting text takes about this many bytes per unit of work.
@@ -68,7 +69,9 @@ impl<'a> Execution<'a, '_> {
             return Err(Declined::Index);
         };
         self.state.charge(ROW_WORK + text.len() * ROW_WORK / 4)?;
-        let Ok(query) = Query::parse(&String::from_utf8_lossy(text), mode, tokenizer) else { return Ok(None) };
+        let Ok(query) = contain(|| Query::parse(&String::from_utf8_lossy(text), mode, tokenizer))? else {
+            return Ok(None);
+        };
         let mut search = TextSearch {
             index,
             mode,

@@ -16,6 +16,7 @@ use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, require};
 use crate::exec::Row;
 use crate::exec::machine::Program;
 use crate::ids::TableId;
+use crate::panics::contain;
 use crate::session::command::{complete, find_rows, to_input, with_arena};
 use crate::transaction::Isolation;
 use crate::transaction::context::Context;
@@ -86,12 +87,12 @@ impl Command {
             let inputs = arena.alloc_slice_fill_copy(parameters.len() + 1, Value::DateTime(now_us));
             for (at, (&parameter, data)) in parameters.iter().zip(&binding.values).enumerate() {
                 let read = |data| read_parameter(parameter, binding.formats.is_binary(at), data, zone, arena);
-                inputs[at] = data.as_deref().map_or(Some(Value::Null), read).ok_or(Declined::Value)?;
+                inputs[at] = contain(|| data.as_deref().map_or(Some(Value::Null), read))?.ok_or(Declined::Value)?;
             }
             let mut progress = [(); 2].map(|()| Progress::new(Some(now_us)));
             let mut run = Run { context, arena, inputs, counts: Counts::default() };
             for row in self.run(&mut run, &mut progress)? {
-                append_row(out, columns, |at| binding.result_formats.is_binary(at), row, zone)
+                contain(|| append_row(out, columns, |at| binding.result_formats.is_binary(at), row, zone))?
                     .ok_or(Declined::Value)?;
                 require(out.len() <= MAX_RESPONSE_BYTES, Declined::ManyRows)?;
                 run.counts.sent += 1;

@@ -7,6 +7,7 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString};
 
+use super::quarantine::contain;
 use crate::collation::legacy::{RunTable, TableCollation};
 use crate::collation::unicode::{self, Collator, Run};
 use crate::collation::{self, Rules};
@@ -98,14 +99,14 @@ impl Collation {
 
     fn compute_equality_key<'py>(&self, py: Python<'py>, text: &str) -> PyResult<Bound<'py, PyString>> {
         let mut key = Vec::new();
-        self.0.append_equality_key(&mut key, text.as_bytes());
+        contain(py, || self.0.append_equality_key(&mut key, text.as_bytes()))?;
         PyString::from_bytes(py, &key)
     }
 
-    fn compute_sort_key<'py>(&self, text: &Bound<'py, PyString>) -> Bound<'py, PyBytes> {
-        let mut key = Vec::new();
-        self.0.append_sort_key(&mut key, text.to_string_lossy().as_bytes());
-        PyBytes::new(text.py(), &key)
+    fn compute_sort_key<'py>(&self, text: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyBytes>> {
+        let (py, text, mut key) = (text.py(), text.to_string_lossy(), Vec::new());
+        contain(py, || self.0.append_sort_key(&mut key, text.as_bytes()))?;
+        Ok(PyBytes::new(py, &key))
     }
 }
 

@@ -11,10 +11,11 @@ use pyo3::types::{PyList, PyTuple};
 use super::collation::parse_kind;
 use super::convert::{encode_row, to_object};
 use super::plan::Program;
+use super::quarantine::make_panic_error;
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
-use crate::context::{SessionFlags, TableSnapshot};
+use crate::context::{Declined, SessionFlags, TableSnapshot};
 use crate::exec::StoredRow;
 use crate::exec::machine::{self, Destination, State};
 use crate::ids::Lsn;
@@ -109,6 +110,7 @@ impl Execution {
                     *awaited = Some(request.destination);
                     (request.call, convert_row(py, request.arguments)?).into_bound_py_any(py)
                 }
+                Err(Declined::Panic) => Err(make_panic_error(py)),
                 Err(declined) => {
                     state.failure.take().map_or(declined.name().into_bound_py_any(py), |error| Err(error.into()))
                 }

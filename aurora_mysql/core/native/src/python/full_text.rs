@@ -8,13 +8,16 @@ use pyo3::pybacked::PyBackedStr;
 
 use super::collation::Collation;
 use super::plan::to_value_error;
+use super::quarantine::{contain, make_panic_error};
 use crate::inverted::relevance::Statistics;
 use crate::inverted::text_query::{Mode, Query, QueryError};
 use crate::inverted::words::{self, Folding};
+use crate::panics;
 use crate::value::Value;
 
-fn map_texts<T: Send>(py: Python, texts: &[PyBackedStr], compute: impl Fn(&[Value]) -> T + Sync) -> Vec<T> {
-    py.detach(|| texts.iter().map(|text| compute(&[Value::Text(text.as_bytes())])).collect())
+fn map_texts<T: Send>(py: Python, texts: &[PyBackedStr], compute: impl Fn(&[Value]) -> T + Sync) -> PyResult<Vec<T>> {
+    let compute_all = || texts.iter().map(|text| compute(&[Value::Text(text.as_bytes())])).collect();
+    py.detach(|| panics::contain(compute_all)).map_err(|_| make_panic_error(py))
 }
 
 #[pyclass(frozen)]
@@ -29,7 +32,7 @@ impl Tokenizer {
         Self(Arc::new(words::Tokenizer::new(ngram_size, folding, &stopwords)))
     }
 
-    fn list_words(&self, py: Python, texts: Vec<PyBackedStr>) -> Vec<Vec<String>> {
+    fn list_words(&self, py: Python, texts: Vec<PyBackedStr>) -> PyResult<Vec<Vec<String>>> {
         map_texts(py, &texts, |columns| {
             let mut words = Vec::new();
             self.0.visit_indexed(columns, |key| words.push(String::from_utf8_lossy(key).into_owned()));
@@ -37,9 +40,9 @@ impl Tokenizer {
         })
     }
 
-    fn parse(&self, mode: &str, text: &[u8]) -> PyResult<TextQuery> {
+    fn parse(&self, py: Python, mode: &str, text: &[u8]) -> PyResult<TextQuery> {
         let mode = serde_json::from_value(mode.into()).map_err(to_value_error)?;
-        let query = Query::parse(&String::from_utf8_lossy(text), mode, &self.0)
+        let query = contain(py, || Query::parse(&String::from_utf8_lossy(text), mode, &self.0))?
             .map_err(|QueryError(errno, message)| PyValueError::new_err((errno, message)))?;
         Ok(TextQuery { tokenizer: self.0.clone(), query, mode })
     }
@@ -54,7 +57,7 @@ pub struct TextQuery {
 
 #[pymethods]
 impl TextQuery {
-    fn list_counted(&self, py: Python, texts: Vec<PyBackedStr>) -> Vec<Vec<usize>> {
+    fn list_counted(&self, py: Python, texts: Vec<PyBackedStr>) -> PyResult<Vec<Vec<usize>>> {
         map_texts(py, &texts, |columns| {
             let counts = self.mode != Mode::Expansion || self.query.matches(&self.tokenizer, columns);
             if counts { self.query.list_counted(&self.tokenizer, columns) } else { Vec::new() }
@@ -66,6 +69,6 @@ impl TextQuery {
         for (id, count) in counts {
             *statistics.counts.get_mut(id).ok_or_else(|| PyValueError::new_err("no such term"))? = count;
         }
-        Ok(map_texts(py, &texts, |columns| self.query.rank(&self.tokenizer, &statistics, columns)))
+        map_texts(py, &texts, |columns| self.query.rank(&self.tokenizer, &statistics, columns))
     }
 }

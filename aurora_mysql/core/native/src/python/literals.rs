@@ -4,6 +4,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
 use super::convert::to_object;
+use super::quarantine::contain;
 use crate::literals::{KIND_MARK, Query};
 
 type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
@@ -12,7 +13,8 @@ type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 pub fn split_literals<'py>(sql: &Bound<'py, PyString>) -> PyResult<Option<Split<'py>>> {
     let py = sql.py();
     // A string with surrogates holds binary data, which the full tokenizer handles.
-    let Some(query) = sql.to_str().ok().and_then(|sql| Query::parse(sql.as_bytes())) else { return Ok(None) };
+    let Ok(sql) = sql.to_str() else { return Ok(None) };
+    let Some(query) = contain(py, || Query::parse(sql.as_bytes()))? else { return Ok(None) };
     let mut key = Vec::new();
     for (number, part) in query.key.split(|&byte| byte == KIND_MARK).enumerate() {
         let (kind, text) = part.split_at(number.min(1));

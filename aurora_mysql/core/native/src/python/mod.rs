@@ -10,8 +10,10 @@ mod full_text;
 mod journal;
 mod literals;
 mod locks;
+mod paused_operation;
 mod plan;
 mod postgresql;
+mod quarantine;
 mod redo;
 mod routing;
 mod rows;
@@ -43,6 +45,8 @@ impl From<Error> for PyErr {
 
 #[pymodule]
 mod _native {
+    use pyo3::prelude::*;
+
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,
@@ -58,6 +62,7 @@ mod _native {
         locks::Locks,
         plan::{Plan, Program},
         postgresql::{PostgresqlCodec, PostgresqlCommand, make_postgresql_template},
+        quarantine::{StatementIdentity, watch_quarantine},
         redo::{NetChange, decode_changes, encode_change},
         routing::{
             Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,
@@ -77,4 +82,10 @@ mod _native {
     const FIRST_TEMPORARY_TABLE_ID: u64 = crate::ids::TableId::FIRST_TEMPORARY.0;
     #[pymodule_export]
     const MAX_SORT_KEY_BYTES: usize = crate::store::record::MAX_SORT_KEY_BYTES;
+
+    #[pymodule_init]
+    fn init(_module: &Bound<PyModule>) -> PyResult<()> {
+        crate::panics::install_hook();
+        Ok(())
+    }
 }

@@ -8,6 +8,7 @@ use pyo3::types::{PyBytes, PyString, PyTuple};
 
 use super::convert::{encode_tuple, to_object};
 use super::plan::{Program, parse_zone, to_value_error};
+use super::quarantine::contain;
 use super::writer::WritePlan;
 use crate::exec::functions::Zone;
 use crate::postgresql::input::read_parameter;
@@ -18,11 +19,15 @@ use crate::value::{Value, Values};
 
 const UTC: Zone = Zone::Fixed { offset_s: 0 };
 
+type TemplateFields = (String, Vec<u32>, Vec<String>);
+
 #[pyfunction]
-pub fn make_postgresql_template(sql: &str) -> Option<(String, Vec<u32>, Vec<String>)> {
-    let Template { sql, types, values } = Template::parse(sql.as_bytes())?;
-    let values = values.into_iter().map(|value| String::from_utf8(value.into_owned()).ok());
-    Some((String::from_utf8(sql).ok()?, types, values.collect::<Option<_>>()?))
+pub fn make_postgresql_template(py: Python, sql: &str) -> PyResult<Option<TemplateFields>> {
+    contain(py, || {
+        let Template { sql, types, values } = Template::parse(sql.as_bytes())?;
+        let values = values.into_iter().map(|value| String::from_utf8(value.into_owned()).ok());
+        Some((String::from_utf8(sql).ok()?, types, values.collect::<Option<_>>()?))
+    })
 }
 
 #[pyclass(frozen)]
@@ -43,11 +48,12 @@ impl PostgresqlCodec {
     fn decode<'py>(&self, py: Python<'py>, values: Vec<Bound<PyAny>>) -> PyResult<Option<Bound<'py, PyTuple>>> {
         let (arena, mut decoded) = (Bump::new(), Vec::with_capacity(values.len()));
         for (&input, value) in self.inputs.iter().zip(&values) {
-            let read = |is_binary, data| read_parameter(input, is_binary, data, self.zone.as_ref(), &arena);
+            let read =
+                |is_binary, data| contain(py, || read_parameter(input, is_binary, data, self.zone.as_ref(), &arena));
             let value = match value.cast::<PyBytes>() {
-                Ok(data) => read(true, data.as_bytes()),
+                Ok(data) => read(true, data.as_bytes())?,
                 Err(_) if value.is_none() => Some(Value::Null),
-                Err(_) => value.cast::<PyString>()?.to_str().ok().and_then(|text| read(false, text.as_bytes())),
+                Err(_) => value.cast::<PyString>()?.to_str().map_or(Ok(None), |text| read(false, text.as_bytes()))?,
             };
             let Some(value) = value else { return Ok(None) };
             decoded.push(to_object(py, value)?);
@@ -60,7 +66,7 @@ impl PostgresqlCodec {
         encode_tuple(row, &mut data)?;
         for (&kind, value) in self.outputs.iter().zip(Values(&data)) {
             text.clear();
-            match (append_value(&mut text, kind, false, value, Some(&UTC)), value) {
+            match (contain(row.py(), || append_value(&mut text, kind, false, value, Some(&UTC)))?, value) {
                 (Some(()), _) | (_, Value::Null) => {}
                 (_, Value::Float(number)) => text.extend(format!("{number:e}").bytes()),
                 _ => return Ok(None),
@@ -80,7 +86,7 @@ impl PostgresqlCodec {
         for row in &rows {
             encode_tuple(row, &mut data)?;
             let (values, is_binary) = (Values(&data).collect::<Vec<_>>(), |at| formats.get(at) == Some(&1));
-            if append_row(&mut out, &self.outputs, is_binary, &values, self.zone.as_ref()).is_none() {
+            if contain(py, || append_row(&mut out, &self.outputs, is_binary, &values, self.zone.as_ref()))?.is_none() {
                 return Ok(None);
             }
         }

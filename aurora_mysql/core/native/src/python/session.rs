@@ -27,6 +27,7 @@ use crate::socket::Socket;
 struct Options {
     cache: Py<StatementCache>,
     client: Py<PyAny>,
+    database: Vec<u8>,
     status: u16,
     deprecates_eof: bool,
     max_command_bytes: usize,
@@ -57,6 +58,7 @@ impl TryFrom<Options> for Settings {
         Ok(Self {
             cache: options.cache.get().0.clone(),
             client: Arc::new(options.client),
+            database: options.database,
             flags: SessionFlags {
                 counts_found_rows,
                 checks_foreign_keys,

@@ -85,6 +85,7 @@ impl Statement {
     fn for_postgresql(
         action: &Bound<PyAny>,
         tag: Py<PyAny>,
+        sql: Vec<u8>,
         command_tag: String,
         parameters: Vec<u8>,
         fields: Option<Vec<Vec<u8>>>,
@@ -93,7 +94,7 @@ impl Statement {
         Ok(Self(Arc::new(statement::Statement {
             action: command.or_else(|_| parse_action(action))?,
             template: Template::default(),
-            interface: Interface { tag: command_tag, parameters, fields },
+            interface: Interface { sql, tag: command_tag, parameters, fields },
             header: None,
             warning_count: 0,
             tag: Arc::new(tag),
@@ -109,8 +110,8 @@ pub struct PreparedText(pub Arc<statement::PreparedText>);
 #[pymethods]
 impl PreparedText {
     #[new]
-    fn new() -> Self {
-        Self(Arc::default())
+    fn new(sql: Vec<u8>) -> Self {
+        Self(Arc::new(statement::PreparedText { sql, variants: Default::default() }))
     }
 
     fn add(&self, statement: &Statement) {

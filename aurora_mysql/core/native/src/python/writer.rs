@@ -1,9 +1,7 @@
 //! Runs the row writer on the event loop, where it pauses for Python's answers.
 
-use std::pin::Pin;
-use std::rc::Rc;
 use std::sync::{Arc, Mutex};
-use std::task::{self, Poll, Waker};
+use std::task::Poll;
 
 use bumpalo::Bump;
 use pyo3::IntoPyObjectExt;
@@ -12,7 +10,9 @@ use pyo3::prelude::*;
 use pyo3::types::{PyFloat, PyInt, PyList, PyString, PyTuple};
 
 use super::convert::{encode_row, encode_value, to_object, to_tuple};
+use super::paused_operation::PausedOperation;
 use super::plan::{Program, to_value_error};
+use super::quarantine::make_panic_error;
 use super::transaction::Transaction;
 use crate::context::{Declined, SessionFlags, Written};
 use crate::session::Core;
@@ -120,22 +120,12 @@ impl Statement {
 /// The progress after an operation, and its encoded rows.
 type Finished = (Progress, Outcome<Vec<Vec<u8>>>);
 
-struct Running {
-    future: Pin<Box<dyn Future<Output = Finished>>>,
-    exchange: Rc<Exchange>,
-}
-
-// SAFETY: Python's garbage collector may drop a writer on any thread. All references to the future's arena and to the
-// exchange are in this struct and move with it, and the future holds no mutex while it pauses.
-#[allow(unsafe_code)]
-unsafe impl Send for Running {}
-
 #[pyclass]
 pub struct RowWriter {
     statement: Arc<Statement>,
     default: Py<PyAny>,
     progress: Progress,
-    running: Mutex<Option<Running>>,
+    running: Mutex<Option<PausedOperation<Finished>>>,
 }
 
 /// The fields of `WriterOptions` in `core/types.py`.
@@ -161,19 +151,19 @@ impl RowWriter {
     fn poll<'py>(&mut self, py: Python<'py>, answer: Option<Answer>) -> PyResult<Bound<'py, PyAny>> {
         let slot = self.running.get_mut().unwrap();
         let running = slot.as_mut().ok_or_else(|| PyRuntimeError::new_err("no operation is running"))?;
-        running.exchange.answer.set(answer);
-        if let Poll::Ready((progress, outcome)) =
-            running.future.as_mut().poll(&mut task::Context::from_waker(Waker::noop()))
-        {
+        if let Poll::Ready((progress, outcome)) = running.resume(answer) {
             (self.progress, *slot) = (progress, None);
             let rows = outcome.map_err(|stop| {
                 let reason = if let Stop::Declined(reason) = stop { reason } else { Declined::Constraint };
-                PyRuntimeError::new_err(format!("the row writer has stopped: {reason:?}"))
+                match reason {
+                    Declined::Panic => make_panic_error(py),
+                    _ => PyRuntimeError::new_err(format!("the row writer has stopped: {reason:?}")),
+                }
             })?;
             let rows = rows.iter().map(|row| to_tuple(py, Values(row))).collect::<PyResult<Vec<_>>>()?;
             return PyList::new(py, rows)?.into_bound_py_any(py);
         }
-        let request = running.exchange.request.take().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
+        let request = running.take_request().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
         let values = Values(&request.values).map(|value| to_object(py, value));
         let rows = request.rows.iter().map(|row| to_tuple(py, Values(row)).map(Bound::into_any));
         (request.name, request.table, values.chain(rows).collect::<PyResult<Vec<_>>>()?).into_bound_py_any(py)
@@ -208,13 +198,11 @@ impl RowWriter {
         let operation = Operation::parse(operation).ok_or_else(|| PyValueError::new_err("unknown operation"))?;
         let inputs = rows.try_iter()?.map(|row| EncodedInput::new(&row?, self.default.bind(py)));
         let inputs = inputs.collect::<PyResult<Vec<_>>>()?;
-        let (statement, exchange) = (self.statement.clone(), Rc::new(Exchange::default()));
-        let (shared, mut progress) = (exchange.clone(), self.progress.take());
-        let future = Box::pin(async move {
-            let outcome = statement.run(operation, &inputs, &shared, &mut progress).await;
+        let (statement, mut progress) = (self.statement.clone(), self.progress.take());
+        *self.running.get_mut().unwrap() = Some(PausedOperation::new(async move |exchange: &Exchange| {
+            let outcome = statement.run(operation, &inputs, exchange, &mut progress).await;
             (progress, outcome)
-        });
-        *self.running.get_mut().unwrap() = Some(Running { future, exchange });
+        }));
         self.poll(py, None)
     }
 

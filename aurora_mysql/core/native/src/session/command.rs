@@ -12,6 +12,7 @@ use crate::context::{Attempt, Declined, Outcome, Written, require};
 use crate::exec::Row;
 use crate::exec::machine::{Execution, Program, State};
 use crate::exec::output::Output;
+use crate::panics::contain;
 use crate::transaction::context::Context;
 use crate::value::{Kind, Value};
 use crate::write::description::Plan;
@@ -153,7 +154,7 @@ impl Command {
         let state = find_rows(self.program.as_deref().ok_or(Declined::NotCompiled)?, context, arena, literals)?;
         let rows = state.get_result();
         if let Action::Select(output) = action {
-            output.append_rows(rows, *max_byte, response, sequence)?;
+            contain(|| output.append_rows(rows, *max_byte, response, sequence))??;
             return Ok(Outcome::Rows { sent: rows.len() as u64, found: state.count_found_rows() });
         }
         let (mut matched, mut affected_rows, mut start_time_us) = (0, 0, state.start_time_us);

@@ -7,22 +7,25 @@ use std::time::Instant;
 use foldhash::HashMap;
 
 use super::Core;
-use super::runner::{Runner, Wait};
+use super::runner::{Runner, Wait, admit};
 use super::statement::{Action, Statement};
 use super::statistics::Source;
 use crate::context::{Attempt, Declined, Written, require};
 use crate::exec::machine::read_clock;
 use crate::ids::{Lsn, TableId};
 use crate::locks::Waker;
+use crate::panics::contain;
 use crate::postgresql::command::{Command, Counts};
 use crate::postgresql::messages::{Binding, Formats, Request, Subject, append_description, append_message, find_query};
+use crate::quarantine::Identity;
 use crate::transaction::Isolation;
 use crate::transaction::context::Context;
 use crate::value::{Value, encode_values};
 
-/// What a client is told about a statement.
+/// A statement's text, and what a client is told about the statement.
 #[derive(Default)]
 pub struct Interface {
+    pub sql: Vec<u8>,
     /// The command tag without its number of rows.
     pub tag: String,
     /// The body of ParameterDescription.
@@ -122,10 +125,11 @@ impl Runner {
         out: &mut Vec<u8>,
         waker: Waker,
     ) -> Attempt<()> {
-        let request = Request::parse(command).ok_or(Declined::NotCompiled)?;
+        let request = contain(|| Request::parse(command))?.ok_or(Declined::NotCompiled)?;
         let found = self.find_postgresql(request.subject);
         require(found.is_some() || matches!(request.subject, Subject::Nothing), Declined::NotCompiled)?;
         let (statement, literals) = found.unzip();
+        let _running = self.identify_request(&request, statement.as_deref()).map(admit).transpose()?;
         let mut completion = Completion { status: self.session().status, ..Completion::default() };
         let mut answer = std::mem::take(&mut self.session().answer);
         answer.clear();
@@ -164,6 +168,15 @@ impl Runner {
             Some((statement, _)) => self.conclude(core, statement, command, Written::default().into(), out),
             None => Ok(_ = self.session().complete(out)),
         }
+    }
+
+    /// Returns the identity of the statement that a request runs, as `postgresql/session/protocol.py` computes it.
+    fn identify_request(&self, request: &Request, statement: Option<&Statement>) -> Option<Identity> {
+        if let Subject::Query(sql) = request.subject {
+            return Some(Identity::new(&self.settings.database, sql, []));
+        }
+        let values = request.binding.as_ref()?.values.iter().map(Option::as_deref);
+        Some(Identity::new(&self.settings.database, &statement?.interface.sql, values))
     }
 
     /// Runs BEGIN, COMMIT or ROLLBACK. As in Python, the engine's transaction begins with the first other statement.

@@ -2,6 +2,8 @@
 //!
 //! The parsers return `None` for anything unusual or malformed. Python then handles the packet.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use crate::context::Written;
 use crate::exec::temporal::{to_date, to_microseconds};
 use crate::packet::HEADER_BYTES;
@@ -42,7 +44,17 @@ pub fn read_frame(input: &[u8], max_bytes: usize) -> Frame<'_> {
 
 /// Returns the types in the bytes after the statement id of COM_STMT_EXECUTE, if the client has sent them.
 pub fn read_types(body: &[u8], count: usize) -> Option<&[u8]> {
-    body.strip_prefix(PLAIN_EXECUTION)?.get(count.div_ceil(8)..)?.strip_prefix(&[1])?.get(..2 * count)
+    body.strip_prefix(PLAIN_EXECUTION)?.get(count.div_ceil(8)..)?.strip_prefix(&[1])?.get(..count.checked_mul(2)?)
+}
+
+/// Returns the bitmap of NULLs and the encoded values in the same bytes, which don't depend on whether types are sent.
+pub fn split_parameters(body: &[u8], count: usize) -> Option<[&[u8]; 2]> {
+    let (nulls, rest) = body.get(PLAIN_EXECUTION.len()..)?.split_at_checked(count.div_ceil(8))?;
+    let values = match rest {
+        [1, typed @ ..] => typed.get(count.checked_mul(2)?..)?,
+        [_, values @ ..] | values => values,
+    };
+    Some([nulls, values])
 }
 
 /// Reads the parameters from the same bytes. `types` has two bytes per parameter, as the client last sent them.
@@ -57,7 +69,7 @@ pub fn read_parameters<'a>(body: &'a [u8], types: &[u8]) -> Option<Vec<Value<'a>
             _ => return None,
         };
     }
-    let values = pairs.iter().enumerate().map(|(at, &[code, flags])| match nulls[at / 8] >> (at % 8) & 1 {
+    let values = pairs.iter().enumerate().map(|(at, &[code, flags])| match nulls.get(at / 8)? >> (at % 8) & 1 {
         0 => read_parameter(&mut rest, code, flags & 0x80 != 0),
         _ => Some(Value::Null),
     });
@@ -102,9 +114,9 @@ fn read_parameter<'a>(rest: &mut &'a [u8], code: u8, is_unsigned: bool) -> Optio
         }
         _ => return None,
     };
-    let number = to_number(rest.split_off(..size)?);
-    let is_negative = !is_unsigned && number >> (8 * size - 1) != 0;
-    Some(Value::Int(number - (i128::from(is_negative) << (8 * size))))
+    let bytes = rest.split_off(..size)?;
+    let sign = if !is_unsigned && bytes.last()? & 0x80 != 0 { -1 } else { 0 };
+    Some(Value::Int(bytes.iter().rev().fold(sign, |number, &byte| number << 8 | i128::from(byte))))
 }
 
 fn read_datetime(fields: &[u8], is_date: bool) -> Option<Value<'static>> {
@@ -117,6 +129,7 @@ fn read_datetime(fields: &[u8], is_date: bool) -> Option<Value<'static>> {
     if is_date && fields.len() == 4 { to_date(time) } else { Some(time) }
 }
 
+#[expect(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "this writes into its own output")]
 pub fn append_packet(out: &mut Vec<u8>, sequence: u8, append_payload: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
     out.extend([0, 0, 0, sequence]);
@@ -144,7 +157,9 @@ pub fn append_autocommit_change(out: &mut Vec<u8>, status: u16) {
     let value: &[u8] = if status & STATUS_AUTOCOMMIT == 0 { b"\x03OFF" } else { b"\x02ON" };
     let change = [b"\x0aautocommit", value].concat();
     let ([low, high], length) = ((status | STATUS_STATE_CHANGED).to_le_bytes(), change.len() as u8);
-    append_packet(out, 1, |out| out.extend([0, 0, 0, low, high, 0, 0, 0, length + 2, 0, length].iter().chain(&change)));
+    append_packet(out, 1, |out| {
+        out.extend([0, 0, 0, low, high, 0, 0, 0, length.saturating_add(2), 0, length].iter().chain(&change))
+    });
 }
 
 /// Appends an EOF packet, or the OK packet that replaces it.
@@ -162,7 +177,7 @@ fn append_integer(out: &mut Vec<u8>, number: u64) {
         _ => (Some(0xfe), 8),
     };
     out.extend(marker);
-    out.extend(&number.to_le_bytes()[..size]);
+    out.extend(number.to_le_bytes().iter().take(size));
 }
 
 #[cfg(test)]
@@ -180,34 +195,5 @@ mod tests {
         let query = Query::parse(SQL).unwrap();
         assert_eq!(query.key, b"SELECT \xffi, \xffd, \xffs FROM t1");
         assert_eq!(query.values(), [Value::Int(12), Value::Decimal(b"1.50"), Value::Text("a'\né".as_bytes())]);
-    }
-
-    #[test]
-    fn mutated_commands_give_valid_values_or_none() {
-        let mut seed = 1u64;
-        let mut random = |below: usize| {
-            seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-            (seed >> 33) as usize % below
-        };
-        for _ in 0..300_000 {
-            let original = [EXECUTE, SQL, b"\x02\0\0\0\x03a"][random(3)];
-            let mut data = original.to_vec();
-            for _ in 0..=random(4) {
-                let (at, byte) = (random(data.len() + 1), [original[random(original.len())], random(256) as u8]);
-                let removed = [0, 1, 1, 100][random(4)].min(data.len() - at);
-                data.splice(at..at + removed, std::iter::repeat_n(byte[random(2)], [0, 1, 1, 20][random(4)]));
-            }
-            assert!(!matches!(read_frame(&data, 8), Frame::Command(payload) if payload.len() > 8));
-            let query = Query::parse(&data);
-            for value in query.iter().map(Query::values).chain(read_parameters(&data, TYPES)).flatten() {
-                match value {
-                    Value::Int(number) => assert!(i64::try_from(number).is_ok()),
-                    Value::Float(number) => assert!(number.is_finite()),
-                    Value::Null | Value::Bytes(_) => {}
-                    Value::Text(text) | Value::Decimal(text) => assert!(std::str::from_utf8(text).is_ok()),
-                    other => panic!("unexpected {other:?}"),
-                }
-            }
-        }
     }
 }

@@ -13,6 +13,7 @@ use super::prepared::PreparedStatements;
 use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
     STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_autocommit_change, append_eof, append_ok, read_parameters,
+    split_parameters,
 };
 use super::statement::{Action, Setting, Statement, StatementCache};
 use super::statistics::{Measurement, Record, Source};
@@ -20,6 +21,8 @@ use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, T
 use crate::ids::{Lsn, SessionId};
 use crate::literals::Query;
 use crate::locks::{Ending, Owner, WaitState, Waker};
+use crate::panics::contain;
+use crate::quarantine::{Entered, Identity};
 use crate::transaction::context::Context;
 use crate::transaction::{Handle, Isolation, Options, Transaction};
 use crate::value::Value;
@@ -28,6 +31,7 @@ use crate::value::Value;
 pub struct Settings {
     pub cache: Arc<StatementCache>,
     pub client: Tag,
+    pub database: Vec<u8>,
     pub flags: SessionFlags,
     /// The isolation level and the access mode of a new transaction.
     pub isolation: Isolation,
@@ -201,7 +205,8 @@ impl Runner {
         if self.postgresql.is_some() {
             return self.attempt_postgresql(core, command, resumed.is_some(), out, waker);
         }
-        let (query, arena) = (command.strip_prefix(&[COM_QUERY]).and_then(Query::parse), Bump::new());
+        let _running = self.identify(command).map(admit).transpose()?;
+        let (query, arena) = (contain(|| command.strip_prefix(&[COM_QUERY]).and_then(Query::parse))?, Bump::new());
         let found = match (command, &query) {
             (_, Some(query)) => self.find_by_text(query, command, resumed),
             ([COM_STMT_EXECUTE, body @ ..], _) if self.is_routed && self.prepared.has_new_types(body) => None,
@@ -224,6 +229,20 @@ impl Runner {
             action => self.control_transaction(core, action).map(|()| Outcome::Written(Written::default()))?,
         };
         self.conclude(core, &statement, command, outcome, out)
+    }
+
+    /// Returns the identity of a command's statement, as `session/mysql/commands.py` computes it.
+    fn identify(&self, command: &[u8]) -> Option<Identity> {
+        match command {
+            [COM_QUERY, ..] => Some(Identity::new(&self.settings.database, command, [])),
+            [COM_STMT_EXECUTE, body @ ..] => {
+                let (id, body) = body.split_first_chunk()?;
+                let prepared = self.prepared.get(u32::from_le_bytes(*id))?;
+                let values = split_parameters(body, prepared.parameter_count)?;
+                Some(Identity::new(&self.settings.database, &prepared.text.sql, values.map(Some)))
+            }
+            _ => None,
+        }
     }
 
     /// Answers a statement that has run, or has it wait for its commit.
@@ -498,6 +517,11 @@ impl Runner {
         };
         Record { client: self.settings.client.clone(), statement: statement.tag.clone(), source, measurement }
     }
+}
+
+/// Makes a statement the thread's running one, or declines it if it is in quarantine.
+pub(super) fn admit(statement: Identity) -> Attempt<Entered> {
+    require(statement.find_refusal_s().is_none(), Declined::InstanceState).map(|()| statement.enter())
 }
 
 /// Returns the protocol's status flags for an open transaction.

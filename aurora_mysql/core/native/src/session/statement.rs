@@ -61,8 +61,8 @@ pub fn add_variant(variants: &Variants, statement: &Arc<Statement>) -> Variants 
 }
 
 /// The text of a prepared statement.
-#[derive(Default)]
 pub struct PreparedText {
+    pub sql: Vec<u8>,
     pub variants: RwLock<Variants>,
 }
 

@@ -17,6 +17,7 @@ use super::trees::{TreeId, append};
 use super::{Store, Table};
 use crate::error::{Error, Result};
 use crate::ids::Lsn;
+use crate::panics;
 
 /// The first tree has a `Summary` under the empty key, and Python's note on each table under the table's number. The
 /// second has the memtables' records, under that number and their primary keys.
@@ -117,20 +118,18 @@ impl Store {
         self.publish(transaction)
     }
 
-    /// Discards the saved state if the process panics. The state may be the cause, and would then end every later process.
+    /// Discards the saved state if a panic aborts the process. The state may be the cause, and would then end every later process.
     pub fn discard_on_panic(&self) {
         static FILES: Mutex<Vec<Weak<EncryptedFile>>> = Mutex::new(Vec::new());
         static HOOK: Once = Once::new();
         HOOK.call_once(|| {
-            let report = std::panic::take_hook();
-            std::panic::set_hook(Box::new(move |panic| {
-                report(panic);
+            panics::run_before_abort(|| {
                 for file in FILES.try_lock().iter().flat_map(|files| files.iter()).filter_map(Weak::upgrade) {
                     if let Err(error) = file.erase_headers() {
-                        eprintln!("the row store's file can't be discarded: {error}");
+                        panics::report(format_args!("the row store's file can't be discarded: {error}"));
                     }
                 }
-            }));
+            });
         });
         let mut files = FILES.lock().unwrap();
         files.retain(|file| file.strong_count() > 0);

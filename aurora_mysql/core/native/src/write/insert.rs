@@ -8,6 +8,7 @@ use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
 use crate::exec::Row;
 use crate::locks::mode::Mode;
 use crate::locks::name::Name;
+use crate::panics::inject;
 use crate::value::Value;
 
 /// A complete row. Its hidden key is NULL until it is written.
@@ -90,7 +91,7 @@ impl<'a> Writer<'a> {
         match table.auto_increment {
             Some((at, _)) if needs_id => {
                 let id = *generated_id.insert(self.generate_id().await?);
-                row[at] = match self.convert(table, at, Value::Int(id), false) {
+                row[at] = match self.convert(table, at, Value::Int(id), false)? {
                     Some(stored) => stored,
                     None => {
                         self.ask_for_value("store_id", table, &[Value::Int(id), to_value(self.progress.rows)], &[])
@@ -135,6 +136,7 @@ impl<'a> Writer<'a> {
     /// Writes a complete row, or deals with the rows that are in its way.
     pub async fn add(&mut self, new: NewRow<'a>, input: Input<'a>) -> Outcome {
         let (table, rules, mut row) = (self.table, &self.plan.rules, new.values);
+        inject("a write", row);
         let (mut claims, mut has_deleted) = (Claims::new(), false);
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         loop {

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use super::description::{Assignment, DefaultValue, Event, Expr, Source, Table, Timing};
 use super::{Input, Mark, Outcome, Writer, to_value};
-use crate::context::Declined;
+use crate::context::{Attempt, Declined};
 use crate::exec::Row;
 use crate::exec::machine::{Execution, Program, State, read_clock};
+use crate::panics::{contain, inject};
 use crate::value::{Value, Values};
 
 impl<'a> Input<'a> {
@@ -27,27 +28,47 @@ impl<'a> Writer<'a> {
         programs: &'a [Arc<Program>],
         literals: Row<'a>,
         row: &[Value<'a>],
-    ) -> Option<Value<'a>> {
-        let mut state = State::new(&programs[expr.program?], self.arena, &[], Vec::new());
+    ) -> Attempt<Option<Value<'a>>> {
+        let Some(program) = expr.program else { return Ok(None) };
+        let mut state = State::new(&programs[program], self.arena, &[], Vec::new());
         let inputs = expr.literals.iter().map(|&at| literals.get(at)).chain(expr.columns.iter().map(|&at| row.get(at)));
         for (register, value) in state.registers.iter_mut().zip(inputs) {
-            *register = *value?;
+            let Some(value) = value else { return Ok(None) };
+            *register = *value;
         }
         state.start_time_us = self.progress.start_time_us;
         let outcome = Execution { state: &mut state, flags: self.context.flags, context: None }.run();
         (self.progress.start_time_us, self.state.work) = (state.start_time_us, self.state.work + state.work);
-        matches!(outcome, Ok(None)).then(|| state.get_result()[0][0])
+        match outcome {
+            Err(Declined::Panic) => Err(Declined::Panic),
+            _ => Ok(matches!(outcome, Ok(None)).then(|| state.get_result()[0][0])),
+        }
     }
 
     /// Returns the stored form of a value, unless Python is needed. NULL stays NULL.
-    pub(super) fn convert(&self, table: &Table, position: usize, value: Value<'a>, is_json: bool) -> Option<Value<'a>> {
+    pub(super) fn convert(
+        &self,
+        table: &Table,
+        position: usize,
+        value: Value<'a>,
+        is_json: bool,
+    ) -> Attempt<Option<Value<'a>>> {
         let storage = &table.columns[position].storage;
-        if value.is_null() { Some(value) } else { storage.convert(value, is_json, &table.keys.zone, self.arena) }
+        contain(|| {
+            inject("a conversion", &[value]);
+            if value.is_null() { Some(value) } else { storage.convert(value, is_json, &table.keys.zone, self.arena) }
+        })
     }
 
-    fn compute(&mut self, table: &'a Table, position: usize, expr: &Expr, row: &[Value<'a>]) -> Option<Value<'a>> {
+    fn compute(
+        &mut self,
+        table: &'a Table,
+        position: usize,
+        expr: &Expr,
+        row: &[Value<'a>],
+    ) -> Attempt<Option<Value<'a>>> {
         let value = self.evaluate(expr, &table.programs, &[], row)?;
-        self.convert(table, position, value, expr.is_json)
+        value.map_or(Ok(None), |value| self.convert(table, position, value, expr.is_json))
     }
 
     /// Carries out assignments in order. `row` has the table's columns first, and may have more for expressions to read.
@@ -71,9 +92,9 @@ impl<'a> Writer<'a> {
                 }
                 &Source::Literal(at) => (literals.get_plain(at), false),
                 &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
-                Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row), expr.is_json),
+                Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row)?, expr.is_json),
             };
-            row[position] = match value.and_then(|value| self.convert(table, position, value, is_json)) {
+            row[position] = match value.map_or(Ok(None), |value| self.convert(table, position, value, is_json))? {
                 Some(stored) => stored,
                 None if is_default(source, input) => row[position],
                 None => {
@@ -108,7 +129,7 @@ impl<'a> Writer<'a> {
                 if expr.columns.iter().any(|&at| table.columns[at].generated.is_some()) {
                     self.generate(table, row, true).await?;
                 }
-                self.compute(table, position, expr, row)
+                self.compute(table, position, expr, row)?
             }
         };
         row[position] = match value {
@@ -140,7 +161,7 @@ impl<'a> Writer<'a> {
     pub(super) async fn generate(&mut self, table: &'a Table, row: &mut [Value<'a>], allows_nulls: bool) -> Outcome {
         for (position, column) in table.columns.iter().enumerate() {
             let Some(expr) = &column.generated else { continue };
-            let value = self.compute(table, position, expr, row);
+            let value = self.compute(table, position, expr, row)?;
             row[position] = match value.filter(|value| allows_nulls || column.is_nullable || !value.is_null()) {
                 Some(value) => value,
                 None => {
@@ -171,7 +192,7 @@ impl<'a> Writer<'a> {
             if old.is_some_and(|old| check.condition.columns.iter().all(|&at| old[at] == row[at])) {
                 continue;
             }
-            let passes = match self.evaluate(&check.condition, &table.programs, &[], row) {
+            let passes = match self.evaluate(&check.condition, &table.programs, &[], row)? {
                 Some(Value::Int(truth)) => truth != 0,
                 value => value == Some(Value::Null) && check.accepts_null,
             };

@@ -1,0 +1,25 @@
+"""A statement that has aborted the writer is refused by the next one, on another machine."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pymysql
+import pytest
+
+from tests.support.machines.fleet import Fleet
+
+pytestmark = [pytest.mark.cluster, pytest.mark.fault]
+
+
+def test_a_client_that_retries_aborts_only_one_writer(tmp_path, monkeypatch):
+    monkeypatch.setenv("AURORA_MYSQL_TEST_PANICS", "1")
+    with closing(Fleet(tmp_path, "[cluster]\nreaders = 0\n")) as fleet:
+        fleet.start()
+        fleet.query(1, "CREATE DATABASE d")
+        fleet.query(1, "CREATE TABLE d.t (v TEXT)")
+        first, _ = fleet.writer()
+        with pytest.raises(pymysql.MySQLError, match="has crashed an instance, and is refused"):
+            fleet.eventually(2, "INSERT INTO d.t VALUES ('panic in a write')")
+        assert fleet.writer()[0] is not first
+        assert fleet.logs().count("the native core panicked") + fleet.logs().count("a test has asked for") == 1
