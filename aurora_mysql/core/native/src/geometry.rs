@@ -2,6 +2,8 @@
 //!
 //! In a geographic system, x is the longitude in degrees, and an edge is the shortest path between its ends.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 pub type Position = [f64; 2];
 
 pub const POINT: u32 = 1;
@@ -20,6 +22,7 @@ pub struct Bounds(pub Position, pub Position);
 
 const GLOBE: Bounds = Bounds([-180.0, -90.0], [180.0, 90.0]);
 
+#[expect(clippy::indexing_slicing, reason = "an axis is 0 or 1")]
 impl Bounds {
     pub fn meets(self, other: Self) -> bool {
         (0..2).all(|axis| self.0[axis] <= other.1[axis] && other.0[axis] <= self.1[axis])
@@ -48,6 +51,7 @@ pub struct Path<'a> {
 }
 
 impl Path<'_> {
+    #[expect(clippy::indexing_slicing, reason = "an axis is 0 or 1")]
     fn list(self) -> impl Iterator<Item = Position> + Clone {
         self.positions.iter().map(|bytes| [0, 1].map(|axis| f64::from_le_bytes(bytes.as_chunks().0[axis])))
     }
@@ -65,7 +69,7 @@ impl<'a, F: FnMut(Path<'a>)> Reader<'a, F> {
     }
 
     fn read_path(&mut self, count: u32, ring: Option<u32>) -> Option<()> {
-        let positions = self.0.split_off(..count as usize * 16)?.as_chunks().0;
+        let positions = self.0.split_off(..(count as usize).checked_mul(16)?)?.as_chunks().0;
         let path = Path { positions, ring: ring.unwrap_or(0) as usize };
         let is_valid =
             path.list().flatten().all(f64::is_finite) && (ring.is_none() || positions.first() == positions.last());
@@ -75,15 +79,21 @@ impl<'a, F: FnMut(Path<'a>)> Reader<'a, F> {
     fn read(&mut self, depth: usize) -> Option<u32> {
         self.0.split_off_first().filter(|&&order| order == LITTLE_ENDIAN && depth < MAX_DEPTH)?;
         let kind = self.read_count(POINT).filter(|kind| *kind <= COLLECTION)?;
-        let count =
-            if kind == POINT { 1 } else { self.read_count(u32::from(kind != COLLECTION) + u32::from(kind == LINE))? };
+        let count = match kind {
+            POINT => 1,
+            LINE => self.read_count(2)?,
+            _ => self.read_count((kind != COLLECTION).into())?,
+        };
         match kind {
             POINT | LINE => self.read_path(count, None)?,
             POLYGON => {
                 (0..count).try_for_each(|ring| self.read_count(4).and_then(|it| self.read_path(it, Some(ring))))?
             }
-            _ => (0..count)
-                .try_for_each(|_| self.read(depth + 1).filter(|&it| kind == COLLECTION || it + 3 == kind).map(drop))?,
+            _ => (0..count).try_for_each(|_| {
+                self.read(depth.checked_add(1)?)
+                    .filter(|&it| kind == COLLECTION || kind.checked_sub(3) == Some(it))
+                    .map(drop)
+            })?,
         }
         Some(kind)
     }
@@ -149,6 +159,7 @@ pub fn measure(stored: &[u8], is_geographic: bool) -> Option<Extent> {
 }
 
 /// Returns the WKB type, the box of the vertices, and the greatest width of an edge, after `turn` has moved each x.
+#[expect(clippy::indexing_slicing, reason = "an axis is 0 or 1")]
 fn measure_vertices(stored: &[u8], turn: impl Fn(f64) -> f64) -> Option<(u32, Bounds, f64)> {
     let (mut low, mut high, mut edge_width) = ([f64::INFINITY; 2], [f64::NEG_INFINITY; 2], 0.0f64);
     let kind = visit(stored, |path| {

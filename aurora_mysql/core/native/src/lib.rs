@@ -8,6 +8,8 @@ mod columns;
 mod context;
 mod error;
 mod exec;
+#[cfg(test)]
+mod fuzz;
 mod geometry;
 mod ids;
 mod inline_key;

@@ -1,5 +1,7 @@
 //! Reads and writes msgpack one token at a time, without copying strings.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use rmp::{Marker, encode};
 
 /// Why some bytes or values are not what their format requires.
@@ -56,13 +58,18 @@ impl<'a> Reader<'a> {
         self.0.split_off(..length).ok_or(Malformed("the data ends too early"))
     }
 
+    fn take_byte(&mut self) -> Parsed<u8> {
+        self.0.split_off_first().copied().ok_or(Malformed("the data ends too early"))
+    }
+
     fn take_unsigned(&mut self, size: usize) -> Parsed<u64> {
         Ok(self.take(size)?.iter().fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
     fn take_signed(&mut self, size: usize) -> Parsed<Token<'a>> {
-        let unused_bits = 64 - 8 * size;
-        Ok(Token::Int((((self.take_unsigned(size)? << unused_bits) as i64) >> unused_bits).into()))
+        let bytes = self.take(size)?;
+        let sign = if let [0x80..=0xff, ..] = bytes { -1 } else { 0 };
+        Ok(Token::Int(bytes.iter().fold(sign, |number, &byte| number << 8 | i128::from(byte))))
     }
 
     fn take_sized(&mut self, size: usize) -> Parsed<&'a [u8]> {
@@ -71,9 +78,9 @@ impl<'a> Reader<'a> {
     }
 
     pub fn read(&mut self) -> Parsed<Token<'a>> {
-        let byte = self.take(1)?[0];
+        let byte = self.take_byte()?;
         // Each family of markers is numbered by the size of its field: 1, 2, 4 and so on.
-        let size = |first: Marker| 1 << (byte - first.to_u8());
+        let size = |first: Marker| 1usize << byte.abs_diff(first.to_u8());
         Ok(match Marker::from_u8(byte) {
             Marker::Null => Token::Nil,
             marker @ (Marker::True | Marker::False) => Token::Bool(marker == Marker::True),
@@ -89,15 +96,15 @@ impl<'a> Reader<'a> {
             Marker::Str8 | Marker::Str16 | Marker::Str32 => Token::Text(self.take_sized(size(Marker::Str8))?),
             Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => Token::Bytes(self.take_sized(size(Marker::Bin8))?),
             Marker::FixArray(length) => Token::Array(length.into()),
-            Marker::Array16 | Marker::Array32 => Token::Array(self.take_unsigned(2 * size(Marker::Array16))? as usize),
+            Marker::Array16 | Marker::Array32 => Token::Array(self.take_unsigned(size(Marker::Array16) << 1)? as usize),
             Marker::FixMap(length) => Token::Map(length.into()),
-            Marker::Map16 | Marker::Map32 => Token::Map(self.take_unsigned(2 * size(Marker::Map16))? as usize),
+            Marker::Map16 | Marker::Map32 => Token::Map(self.take_unsigned(size(Marker::Map16) << 1)? as usize),
             Marker::FixExt1 | Marker::FixExt2 | Marker::FixExt4 | Marker::FixExt8 | Marker::FixExt16 => {
-                Token::Extension(self.take(1)?[0] as i8, self.take(size(Marker::FixExt1))?)
+                Token::Extension(self.take_byte()? as i8, self.take(size(Marker::FixExt1))?)
             }
             Marker::Ext8 | Marker::Ext16 | Marker::Ext32 => {
                 let length = self.take_unsigned(size(Marker::Ext8))?;
-                Token::Extension(self.take(1)?[0] as i8, self.take(length as usize)?)
+                Token::Extension(self.take_byte()? as i8, self.take(length as usize)?)
             }
             Marker::Reserved => return Err(Malformed("a marker is unknown")),
         })

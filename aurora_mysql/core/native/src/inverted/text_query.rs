@@ -1,5 +1,7 @@
 //! Parses the search string of MATCH ... AGAINST.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use foldhash::HashMap;
 use serde::Deserialize;
 
@@ -78,10 +80,13 @@ impl Query {
     fn add_term(&mut self, key: Vec<u8>, is_prefix: bool, is_searched: bool) -> TermId {
         let known = if is_prefix { &mut self.prefixes } else { &mut self.words };
         let id = *known.entry(key).or_insert_with_key(|key| {
+            let id = self.terms.len();
             self.terms.push(Term { key: key.clone(), is_prefix, searches: 0 });
-            self.terms.len() - 1
+            id
         });
-        self.terms[id].searches += u32::from(is_searched);
+        if let Some(term) = self.terms.get_mut(id) {
+            term.searches = term.searches.saturating_add(is_searched.into());
+        }
         id
     }
 }
@@ -111,7 +116,7 @@ impl<'a> Parser<'a> {
 
     fn add_phrase<'w>(&mut self, tokens: impl Iterator<Item = &'w str>, distance: Option<usize>) -> Node {
         let mut ids: Vec<_> = tokens.map(|token| self.add_token(token)).collect();
-        let is_indexed = |&id: &TermId| self.query.terms[id].searches > 0;
+        let is_indexed = |&id: &TermId| self.query.terms.get(id).is_some_and(|term| term.searches > 0);
         ids.drain(..ids.iter().position(is_indexed).unwrap_or(ids.len()));
         let indexed: Vec<_> = ids.iter().copied().filter(is_indexed).collect();
         Node::Phrase(if distance.is_some() { indexed } else { ids }, distance)
@@ -132,8 +137,9 @@ impl<'a> Parser<'a> {
     }
 
     fn take_character(&mut self, test: impl Fn(char) -> bool) -> Option<char> {
-        let first = self.rest.chars().next().filter(|&first| test(first))?;
-        self.rest = &self.rest[first.len_utf8()..];
+        let mut characters = self.rest.chars();
+        let first = characters.next().filter(|&first| test(first))?;
+        self.rest = characters.as_str();
         Some(first)
     }
 
@@ -188,7 +194,7 @@ impl<'a> Parser<'a> {
     /// Parses a group, a phrase, or the words up to the next space or operator.
     fn parse_operand(&mut self, depth: usize) -> Result<Vec<Node>, QueryError> {
         if self.accept('(') {
-            let items = self.parse_group(depth + 1)?;
+            let items = self.parse_group(depth.saturating_add(1))?;
             return if self.accept(')') { Ok(vec![Node::Group(items)]) } else { Err(self.refuse("")) };
         }
         if let Some(phrase) = self.take_quoted() {
@@ -227,7 +233,9 @@ impl<'a> Parser<'a> {
                 match self.take_character(|_| true) {
                     None => return items,
                     Some(')') if depth > 0 => return items,
-                    Some('(') if depth < MAX_DEPTH => Node::Group(self.parse_ngram_group(size, depth + 1)),
+                    Some('(') if depth < MAX_DEPTH => {
+                        Node::Group(self.parse_ngram_group(size, depth.saturating_add(1)))
+                    }
                     Some('"') => {
                         let phrase = self.take_while(|one| one != '"');
                         self.take_character(|_| true);

@@ -1,5 +1,7 @@
 //! Reads a client's values in text and binary format. Anything unusual or invalid gives `None`.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use bumpalo::Bump;
 
 use super::{EPOCH_DAYS, EPOCH_US, NEGATIVE_NUMERIC, Parameter, Type, jsonb};
@@ -68,7 +70,8 @@ fn read_text<'a>(kind: Type, text: &str, zone: Option<&Zone>, arena: &'a Bump) -
         }
         Type::Bytea => Value::Bytes(arena.alloc_slice_copy(&read_hex(text.strip_prefix("\\x")?.as_bytes())?)),
         Type::Uuid => {
-            let has_hyphens = text.len() == 36 && [8, 13, 18, 23].iter().all(|&at| text.as_bytes()[at] == b'-');
+            let has_hyphens =
+                text.len() == 36 && [8, 13, 18, 23].iter().all(|&at| text.as_bytes().get(at) == Some(&b'-'));
             let digits = if has_hyphens { text.replace('-', "") } else { text.to_owned() };
             format_uuid(&read_hex(digits.as_bytes())?, arena)?
         }
@@ -77,7 +80,7 @@ fn read_text<'a>(kind: Type, text: &str, zone: Option<&Zone>, arena: &'a Bump) -
         Type::Timestamptz => {
             let (local_us, offset_us) = read_timestamp(text)?;
             let own_offset = || zone?.find_offsets_us(local_us).filter(|(least, most)| least == most).map(|it| it.0);
-            make_timestamp(local_us - offset_us.or_else(own_offset)?)?
+            make_timestamp(local_us.checked_sub(offset_us.or_else(own_offset)?)?)?
         }
         _ => return None,
     })
@@ -96,7 +99,7 @@ fn read_binary<'a>(kind: Type, data: &'a [u8], arena: &'a Bump) -> Option<Value<
         Type::Float8 => check_float(f64::from_be_bytes(data.try_into().ok()?))?,
         Type::Bytea => Value::Bytes(data),
         Type::Uuid => format_uuid(data, arena)?,
-        Type::Date => Value::Date(Some(read_integer(4)? + EPOCH_DAYS).filter(|&days| is_calendar_day(days))?),
+        Type::Date => Value::Date(read_integer(4)?.checked_add(EPOCH_DAYS).filter(|&days| is_calendar_day(days))?),
         Type::Timestamp | Type::Timestamptz => make_timestamp(read_integer(8)?.checked_add(EPOCH_US)?)?,
         _ => return None,
     })
@@ -114,7 +117,7 @@ pub fn make_timestamp(time_us: i64) -> Option<Value<'static>> {
 fn read_hex(digits: &[u8]) -> Option<Vec<u8>> {
     let (pairs, []) = digits.as_chunks() else { return None };
     let read = |digit: u8| char::from(digit).to_digit(16);
-    pairs.iter().map(|&[high, low]| Some((read(high)? * 16 + read(low)?) as u8)).collect()
+    pairs.iter().map(|&[high, low]| Some((read(high)? << 4 | read(low)?) as u8)).collect()
 }
 
 pub fn read_uuid(text: &[u8]) -> Option<Vec<u8>> {
@@ -129,24 +132,27 @@ pub fn format_uuid<'a>(bytes: &[u8], arena: &'a Bump) -> Option<Value<'a>> {
 }
 
 /// Returns the local time of an ISO 8601 text, and its offset from UTC if it has one.
+#[expect(clippy::arithmetic_side_effects, reason = "the offset has four digits")]
 fn read_timestamp(text: &str) -> Option<(i64, Option<i64>)> {
     let text = text.as_bytes();
-    let end = (DATE_CHARS + 1..text.len()).find(|&at| b"+-Z".contains(&text[at])).unwrap_or(text.len());
-    let mut local = text[..end].to_vec();
+    let end = text.iter().enumerate().position(|(at, byte)| at > DATE_CHARS && b"+-Z".contains(byte));
+    let (local, offset) = text.split_at(end.unwrap_or(text.len()));
+    let mut local = local.to_vec();
     local.get_mut(DATE_CHARS).filter(|byte| **byte == b'T').into_iter().for_each(|byte| *byte = b' ');
     let pair = |high: u8, low: u8| Some(i64::from(char::from(high).to_digit(10)? * 10 + char::from(low).to_digit(10)?));
-    let (hours, minutes) = match text[end..] {
+    let (hours, minutes) = match *offset {
         [] => return Some((to_microseconds(Value::Text(&local))?, None)),
         [b'Z'] => (0, 0),
         [b'+' | b'-', a, b] => (pair(a, b)?, 0),
         [b'+' | b'-', a, b, b':', c, d] | [b'+' | b'-', a, b, c, d] => (pair(a, b)?, pair(c, d)?),
         _ => return None,
     };
-    let offset_us = (hours * 60 + minutes) * 60 * SECOND_US * if text[end] == b'-' { -1 } else { 1 };
+    let offset_us = (hours * 60 + minutes) * 60 * SECOND_US * if offset.starts_with(b"-") { -1 } else { 1 };
     (hours <= 15 && minutes <= 59).then_some((to_microseconds(Value::Text(&local))?, Some(offset_us)))
 }
 
 /// Reads a header, and then digits to the base 10,000.
+#[expect(clippy::arithmetic_side_effects, reason = "there are at most 36 digits, and the header's fields have 16 bits")]
 fn read_numeric(data: &[u8]) -> Option<Decimal> {
     let (pairs, []) = data.as_chunks() else { return None };
     let words: Vec<u16> = pairs.iter().copied().map(u16::from_be_bytes).collect();

@@ -1,5 +1,7 @@
 //! Converts the documents that PostgreSQL and MySQL spell alike. `postgresql/rows/storage.py` handles the others.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use serde_json::Value as Json;
 
 const MAX_DEPTH: usize = 90;
@@ -18,7 +20,7 @@ pub fn normalize(text: &[u8]) -> Option<Vec<u8>> {
         Ok(number) if token.contains('.') => token.len() <= MAX_DECIMAL_CHARS && format!("{number:?}") == token,
         _ => token.len() <= MAX_INTEGER_CHARS,
     };
-    let mut out = Vec::with_capacity(text.len() + 16);
+    let mut out = Vec::with_capacity(text.len().saturating_add(16));
     append_document(&mut out, &serde_json::from_slice(text).ok()?, 0)?;
     (!has_nul(text) && list_numbers(text).all(|token| str::from_utf8(token).is_ok_and(survives))).then_some(out)
 }
@@ -36,7 +38,7 @@ fn has_nul(text: &[u8]) -> bool {
 /// PostgreSQL has neither exponents nor a negative zero.
 fn is_special_number(token: &[u8]) -> bool {
     token.iter().any(|byte| b"eE".contains(byte))
-        || (token[0] == b'-' && token.iter().all(|byte| b"-0.".contains(byte)))
+        || (token.starts_with(b"-") && token.iter().all(|byte| b"-0.".contains(byte)))
 }
 
 fn list_numbers(text: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -70,7 +72,7 @@ fn append_document(out: &mut Vec<u8>, document: &Json, depth: usize) -> Option<(
             serde_json::to_writer(&mut *out, key).ok()?;
             out.extend(b": ");
         }
-        append_document(out, value, depth + 1)?;
+        append_document(out, value, depth.checked_add(1)?)?;
     }
     out.push(brackets[1]);
     Some(())

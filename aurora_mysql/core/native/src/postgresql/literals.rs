@@ -2,6 +2,8 @@
 //!
 //! A parameter is not valid everywhere. If the mirror rejects a template, the client's own text is used instead.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use std::borrow::Cow;
 use std::io::Write;
 
@@ -25,11 +27,11 @@ pub struct Template<'a> {
 impl<'a> Template<'a> {
     /// Returns `None` for a text without such literals, for several statements, and for rare syntax.
     pub fn parse(sql: &'a [u8]) -> Option<Self> {
-        let mut template = Self { sql: Vec::with_capacity(sql.len() + 32), ..Self::default() };
+        let mut template = Self { sql: Vec::with_capacity(sql.len().saturating_add(32)), ..Self::default() };
         let (mut rest, mut previous, mut has_positions) = (sql, &b""[..], false);
         while !rest.is_empty() {
-            let (token, is_space) = measure_token(rest).map(|(length, is_space)| (&rest[..length], is_space))?;
-            rest = &rest[token.len()..];
+            let (length, is_space) = measure_token(rest)?;
+            let token = rest.split_off(..length)?;
             if is_space {
                 template.sql.extend_from_slice(token);
                 continue;
@@ -83,20 +85,20 @@ fn measure_token(text: &[u8]) -> Option<(usize, bool)> {
         [b'-', b'-', ..] => return Some((count_while(|byte| !b"\r\n".contains(byte)), true)),
         [b'/', b'*', rest @ ..] => {
             let end = rest.windows(2).position(|pair| pair == b"*/" || pair == b"/*")?;
-            return (rest[end] == b'*').then_some((end + 4, true));
+            return (rest.get(end) == Some(&b'*')).then_some((end.checked_add(4)?, true));
         }
         [b'$' | b'\\', ..] => return None,
         [b'\'' | b'"', ..] => measure_quoted(text, false)?,
-        [b'e' | b'E', rest @ ..] if rest.starts_with(b"'") => 1 + measure_quoted(rest, true)?,
+        [b'e' | b'E', rest @ ..] if rest.starts_with(b"'") => measure_quoted(rest, true)?.checked_add(1)?,
         [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => {
             let length = count_while(|byte| continues_word(byte) || *byte == b'.');
             // The sign of an exponent would look like an operator.
-            (!text[length - 1].eq_ignore_ascii_case(&b'e')).then_some(length)?
+            (!text.get(..length)?.last()?.eq_ignore_ascii_case(&b'e')).then_some(length)?
         }
         [first, ..] if continues_word(first) => {
             let length = count_while(continues_word);
             // Other prefixes change the meaning of a string or a quoted name.
-            (!matches!(text[length..], [b'\'', ..] | [b'&', b'\'' | b'"', ..])).then_some(length)?
+            (!matches!(text.get(length..)?, [b'\'', ..] | [b'&', b'\'' | b'"', ..])).then_some(length)?
         }
         _ => 1,
     };
@@ -104,14 +106,16 @@ fn measure_token(text: &[u8]) -> Option<(usize, bool)> {
 }
 
 fn measure_quoted(text: &[u8], has_escapes: bool) -> Option<usize> {
-    let (quote, mut at) = (text[0], 1);
+    let (&quote, mut rest) = text.split_first()?;
     loop {
-        at += text.get(at..)?.iter().position(|&byte| byte == quote || (has_escapes && byte == b'\\'))?;
-        if text[at] == quote && text.get(at + 1) != Some(&quote) {
-            // Two strings with a line break between them are one.
-            return (!matches!(text[at + 1..].trim_ascii_start(), [b'\'', ..] | [b'-', b'-', ..])).then_some(at + 1);
+        match rest.get(rest.iter().position(|&byte| byte == quote || (has_escapes && byte == b'\\'))?..)? {
+            [first, after @ ..] if *first == quote && after.first() != Some(&quote) => {
+                // Two strings with a line break between them are one.
+                let is_continued = matches!(after.trim_ascii_start(), [b'\'', ..] | [b'-', b'-', ..]);
+                return text.len().checked_sub(after.len()).filter(|_| !is_continued);
+            }
+            escape => rest = escape.get(2..)?,
         }
-        at += 2;
     }
 }
 

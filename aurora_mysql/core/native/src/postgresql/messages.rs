@@ -2,6 +2,8 @@
 //!
 //! A request is a simple query, or the messages of the extended protocol that concern one statement.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use std::borrow::Cow;
 
 use super::literals::{Template, make_key};
@@ -14,23 +16,23 @@ const MAX_MESSAGES: usize = 7;
 /// Returns the type and the body of the first message, and removes it.
 fn take_message<'a>(input: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
     let &[kind, size @ ..] = input.first_chunk::<HEADER_BYTES>()?;
-    Some((kind, input.split_off(..1 + u32::from_be_bytes(size) as usize)?.get(HEADER_BYTES..)?))
+    Some((kind, input.split_off(..=u32::from_be_bytes(size) as usize)?.get(HEADER_BYTES..)?))
 }
 
 /// Finds the end of the first request. A client waits for no answer before it has sent Flush or Sync.
 pub fn measure_request(input: &[u8], max_bytes: usize) -> Frame<'_> {
     let (mut rest, mut previous) = (input, 0);
     for _ in 0..=MAX_MESSAGES {
-        let length = input.len() - rest.len();
+        let (taken, _) = input.split_at(input.len().saturating_sub(rest.len()));
         match (previous, rest.first()) {
-            (b'Q' | b'S', _) | (b'H', None) => return Frame::Command(&input[..length]),
-            (b'E' | b'H', Some(next)) if !b"HS".contains(next) => return Frame::Command(&input[..length]),
+            (b'Q' | b'S', _) | (b'H', None) => return Frame::Command(taken),
+            (b'E' | b'H', Some(next)) if !b"HS".contains(next) => return Frame::Command(taken),
             (_, Some(next)) if !b"QPBDEHS".contains(next) => return Frame::Unusual,
             _ => {}
         }
         let Some(&[_, size @ ..]) = rest.first_chunk::<HEADER_BYTES>() else { return Frame::Incomplete };
         let size = u32::from_be_bytes(size) as usize;
-        if size < 4 || length + size > max_bytes {
+        if size < 4 || taken.len().saturating_add(size) > max_bytes {
             return Frame::Unusual;
         }
         let Some((kind, _)) = take_message(&mut rest) else { return Frame::Incomplete };
@@ -46,7 +48,8 @@ pub struct Formats<'a>(&'a [[u8; 2]]);
 impl<'a> Formats<'a> {
     fn take(body: &mut &'a [u8]) -> Option<Self> {
         let count = take_count(body)?;
-        Some(Self(body.split_off(..2 * count)?.as_chunks().0)).filter(|it| it.0.iter().all(|code| *code <= [0, 1]))
+        Some(Self(body.split_off(..count.checked_mul(2)?)?.as_chunks().0))
+            .filter(|it| it.0.iter().all(|code| *code <= [0, 1]))
     }
 
     pub fn fit(self, count: usize) -> bool {
@@ -150,7 +153,7 @@ fn take_count(body: &mut &[u8]) -> Option<usize> {
 
 fn take_string<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
     let end = body.iter().position(|&byte| byte == 0)?;
-    body.split_off(..=end).map(|text| &text[..end])
+    body.split_off(..=end)?.get(..end)
 }
 
 fn read_binding(mut body: &[u8]) -> Option<Binding<'_>> {
@@ -164,6 +167,7 @@ fn read_binding(mut body: &[u8]) -> Option<Binding<'_>> {
     (body.is_empty() && formats.fit(count)).then_some(Binding { values, formats, result_formats })
 }
 
+#[expect(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "this writes into its own output")]
 pub fn append_message<T>(out: &mut Vec<u8>, kind: u8, append_body: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     let start = out.len() + 1;
     out.extend([kind, 0, 0, 0, 0]);

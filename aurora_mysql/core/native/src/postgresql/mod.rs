@@ -116,43 +116,26 @@ mod tests {
         }
     }
 
-    /// A panic would end the instance.
     #[test]
-    fn mutated_input_is_read_or_declined() {
-        let mut seed = 1u64;
-        let mut random = |below: usize| {
-            seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-            (seed >> 33) as usize % below
-        };
+    fn mutated_values_are_read_or_declined() {
         let mut originals: Vec<Vec<u8>> = vec![
             b"{1, \"a\\\"\",3}".into(),
             b"\0\0\0\x01\0\0\0\0\0\0\0\x17\0\0\0\x01\0\0\0\x01\0\0\0\x04\0\0\0\x07".into(),
-            b"SELECT -1, 2.5, E'a\\\\', 'b''' /* c */ FROM \"t\" ORDER BY 1 LIMIT 3;".into(),
-            b"P\0\0\0\x09\0a\0\0\0B\0\0\0\x11\0\0\0\0\0\x01\0\0\0\x017\0\0D\0\0\0\x06P\0E\0\0\0\x09\0\0\0\0\0S\0\0\0\x04".into(),
         ];
         for &(kind, text) in SAMPLES {
             let arena = Bump::new();
             let value = input::read_value(kind, false, text.as_bytes(), Some(&ZONE), &arena).unwrap();
             originals.extend([text.into(), write(kind, true, value).unwrap()]);
         }
-        for _ in 0..100_000 {
-            let (arena, original) = (Bump::new(), &originals[random(originals.len())]);
-            let mut data = original.clone();
-            for _ in 0..=random(3) {
-                let (at, byte) = (random(data.len() + 1), [original[random(original.len())], random(256) as u8, 0x7f]);
-                let removed = [0, 1, 1, 100][random(4)].min(data.len() - at);
-                data.splice(at..at + removed, std::iter::repeat_n(byte[random(3)], [0, 1, 1, 20][random(4)]));
-            }
-            messages::measure_request(&data, 1000);
-            messages::Request::parse(&data);
-            literals::Template::parse(&data);
+        crate::fuzz::run(&originals, 30_000, |data| {
+            let arena = Bump::new();
             for (&(kind, _), is_binary) in SAMPLES.iter().flat_map(|sample| [(sample, false), (sample, true)]) {
-                input::read_parameter(Parameter::List(kind), is_binary, &data, Some(&ZONE), &arena);
-                if let Some(value) = input::read_value(kind, is_binary, &data, Some(&ZONE), &arena) {
+                input::read_parameter(Parameter::List(kind), is_binary, data, Some(&ZONE), &arena);
+                if let Some(value) = input::read_value(kind, is_binary, data, Some(&ZONE), &arena) {
                     write(kind, true, value);
                     assert!(write(kind, false, value).is_none_or(|text| str::from_utf8(&text).is_ok()));
                 }
             }
-        }
+        });
     }
 }

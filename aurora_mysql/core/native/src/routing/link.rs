@@ -1,5 +1,7 @@
 //! The frames of a link that carry commands and their results. `session/routing/link_protocol.py` explains them.
 
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
 use crate::msgpack::{Malformed, Parsed, Reader, Token};
 use crate::transaction::Isolation;
 
@@ -31,6 +33,7 @@ pub fn read_frame(input: &[u8]) -> Option<(u8, &[u8])> {
     Some((*kind, rest.get(..u32::from_le_bytes(*length) as usize)?))
 }
 
+#[expect(clippy::indexing_slicing, clippy::arithmetic_side_effects, reason = "this writes into its own output")]
 pub fn append_frame(out: &mut Vec<u8>, kind: u8, write: impl FnOnce(&mut Vec<u8>) -> Parsed<()>) -> Parsed<()> {
     let start = out.len();
     out.extend([0, 0, 0, 0, kind]);
