@@ -48,7 +48,7 @@ def connect(cluster, protocol, endpoint="cluster"):
         options = {"user": "admin", "password": PASSWORD, "database": "d", "autocommit": True, "use_pure": True}
         connection = mysql.connector.connect(host=host, port=port, **options)
         cursor = connection.cursor(prepared=protocol == "mysql prepared")
-        connection.cmd_stmt_reset = lambda _: None  # before each execution, it would take the session out of the core
+        connection.cmd_stmt_reset = lambda *_, **__: None  # it would take the session out of the core each time
 
     def run(sql, *values):
         cursor.execute(sql, values)
@@ -72,7 +72,7 @@ def test_a_panic_in_a_value_fails_only_its_statement(cluster, protocol):
     insert, select = "INSERT INTO t VALUES (%s, %s)", "SELECT upper(v) FROM t WHERE id = %s"
     with connect(cluster, protocol) as run:
         run(insert, good := next(ids), "a")
-        run(insert, bad := next(ids), "panic in a function")
+        cluster.query(f"INSERT INTO d.t VALUES ({(bad := next(ids))}, 'panic in a function')")
         for repeats in (0, WARM):
             for _ in range(repeats):
                 assert run(select, good) == [("A",)]
@@ -111,7 +111,8 @@ def test_the_transaction_of_such_a_statement_continues(cluster):
 )
 def test_the_next_writer_refuses_the_statement_that_aborted_the_last(cluster, protocol, is_warm):
     cluster.wait_all_available(60)
-    insert, bad = "INSERT INTO t VALUES (%s, %s)", (next(ids), "panic in a write")
+    # The core shares its statements between sessions, so a cold one needs another text.
+    insert, bad = f"INSERT INTO t {'' if is_warm else '(id, v) '}VALUES (%s, %s)", (next(ids), "panic in a write")
     writer, core_panics = cluster.writer(), count_core_panics(cluster)
     with connect(cluster, protocol) as run:
         for _ in range(WARM * is_warm):

@@ -25,12 +25,17 @@ static INJECTS: AtomicBool = AtomicBool::new(false);
 static BEFORE_ABORT: Mutex<Vec<fn()>> = Mutex::new(Vec::new());
 
 /// Installs the panic hook. This must precede every other use of the core.
-pub fn install_hook() {
+///
+/// `warn_others` runs first if the panic aborts, because a router doesn't wait for an instance that prints a backtrace.
+pub fn install_hook(warn_others: fn()) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         INJECTS.store(std::env::var_os(INJECTION_VARIABLE).is_some_and(|value| value == "1"), Relaxed);
         let report_fully = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
+            if !IS_CONTAINED.get() {
+                warn_others();
+            }
             if HIDES_MESSAGES.load(Relaxed) {
                 report_location(panic);
             } else {

@@ -85,7 +85,7 @@ mod _native {
 
     #[pymodule_init]
     fn init(_module: &Bound<PyModule>) -> PyResult<()> {
-        crate::panics::install_hook();
+        crate::panics::install_hook(crate::quarantine::record_running);
         Ok(())
     }
 }

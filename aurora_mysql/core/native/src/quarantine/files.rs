@@ -39,7 +39,6 @@ pub fn watch(path: PathBuf, key: &[u8]) -> io::Result<()> {
     let directory = Directory { path, key: hmac::Key::new(hmac::HMAC_SHA256, key), entries: RwLock::default() };
     DIRECTORY.set(directory).map_err(|_| io::Error::other("the process already has a quarantine directory"))?;
     let directory = DIRECTORY.wait();
-    panics::run_before_abort(super::record_running);
     directory.load()?;
     // A router repeats a failed read on another instance at once, so the news can't wait for a busy event loop.
     let follow = move || {
@@ -49,9 +48,11 @@ pub fn watch(path: PathBuf, key: &[u8]) -> io::Result<()> {
             if events.is_none() {
                 std::thread::sleep(POLL_INTERVAL);
             }
-            if let Err(error) = directory.load() {
-                panics::report(format_args!("this instance no longer learns of statements in quarantine: {error}"));
-                return;
+            // The event is used up, so after a failure only polling finds its file.
+            if let Err(error) = directory.load()
+                && events.take().is_some()
+            {
+                panics::report(format_args!("failed to read the statements in quarantine, and will retry: {error}"));
             }
         }
     };

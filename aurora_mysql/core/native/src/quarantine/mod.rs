@@ -89,7 +89,7 @@ impl Drop for Entered {
 }
 
 /// Puts the statement of the panicking thread in quarantine.
-fn record_running() {
+pub fn record_running() {
     if let Some(statement) = Identity::get_running().filter(|statement| !statement.only_controls_session()) {
         files::record(&statement.0.encoded);
     }
