@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 def test_a_client_that_retries_aborts_only_one_writer(tmp_path, monkeypatch):
     monkeypatch.setenv("AURORA_MYSQL_TEST_PANICS", "1")
-    with closing(Fleet(tmp_path, "[cluster]\nreaders = 0\n")) as fleet:
+    with closing(Fleet(tmp_path, "[failover]\nhang_timeout_s = 4.0\n[cluster]\nreaders = 0\n")) as fleet:
         fleet.start()
         fleet.query(1, "CREATE DATABASE d")
         fleet.query(1, "CREATE TABLE d.t (v TEXT)")
@@ -22,4 +22,4 @@ def test_a_client_that_retries_aborts_only_one_writer(tmp_path, monkeypatch):
         with pytest.raises(pymysql.MySQLError, match="has crashed an instance, and is refused"):
             fleet.eventually(2, "INSERT INTO d.t VALUES ('panic in a write')")
         assert fleet.writer()[0] is not first
-        assert fleet.logs().count("the native core panicked") + fleet.logs().count("a test has asked for") == 1
+        assert fleet.logs().count("a test has asked for") == 1
