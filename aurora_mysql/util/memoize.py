@@ -11,8 +11,13 @@ _Key = TypeVar("_Key")
 _Value = TypeVar("_Value")
 
 
-def bounded_cache(*, calls: int, items: int) -> Callable[[_Function], _Function]:
-    """Return an `lru_cache` of `calls` entries that is cleared when its arguments' total length exceeds `items`."""
+def bounded_cache(
+    *, calls: int, items: int, count_items: Callable[[Any], int] = lambda _: 0
+) -> Callable[[_Function], _Function]:
+    """Return an `lru_cache` of `calls` entries that is cleared when its arguments' total length exceeds `items`.
+
+    `count_items` returns what a result adds to that total, if it may be much larger than its arguments.
+    """
 
     def decorate(function: _Function) -> _Function:
         total = 0
@@ -21,12 +26,13 @@ def bounded_cache(*, calls: int, items: int) -> Callable[[_Function], _Function]
         @wraps(function)
         def call(*arguments: Any) -> Any:
             nonlocal total
-            size = sum([len(argument) for argument in arguments if isinstance(argument, Sized)])
+            result = function(*arguments)
+            size = count_items(result) + sum([len(argument) for argument in arguments if isinstance(argument, Sized)])
             total += size
             if total > items:
                 call.cache_clear()
                 total = size
-            return function(*arguments)
+            return result
 
         return cast("_Function", call)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Any
 
 from sqlglot import exp
@@ -23,11 +24,11 @@ from aurora_mysql.sql.functions.aggregates import (
     to_summand,
     translate_aggregate_call,
 )
-from aurora_mysql.sql.functions.scalar.intervals import unit_name
-from aurora_mysql.sql.lower_duckdb import wide_decimals
+from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS, unit_name
+from aurora_mysql.sql.lower_duckdb import wide_decimals, zero_dates
 from aurora_mysql.sql.lower_duckdb.casts import cast_to
 from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, sort_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer
+from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer, as_number, as_string
 from aurora_mysql.sql.lower_duckdb.order_terms import order_by_first_row
 from aurora_mysql.sql.lower_duckdb.scope import Scope
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
@@ -40,6 +41,9 @@ WINDOW_ONLY |= {"first_value", "last_value", "nth_value"}
 _BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("first_value", "last_value", "nth_value")
 _FRAME_SIDES = ("PRECEDING", "CURRENT", "FOLLOWING")
 _FRAME_DISTANCE = re.compile(r"[+-]?([0-9]{1,65}(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,2})?")
+#: A frame with a longer distance has the same rows, and DuckDB may fail on it.
+_MAX_ROWS, _MAX_DAYS = 2**62, MAX_YEARS * 365
+_DAY_US = 86_400_000_000
 
 
 def window(translator: ExpressionTranslator, node: exp.Window, scope: Scope) -> TypedSql:
@@ -173,7 +177,12 @@ def _list_order_keys(
     translator.builder.row_identity = scope.list_row_identity()
     values = [translator.expr(o.this, scope) for o in order]
     translator.builder.row_identity = None
-    return values, [order_term(sort_key(e), o) for e, o in zip(values, order, strict=True)]
+    return values, [order_term(_sort_key(e), o) for e, o in zip(values, order, strict=True)]
+
+
+def _sort_key(e: TypedSql) -> str:
+    """Return the sort key of a value. DuckDB refuses a bare NULL in ORDER BY."""
+    return as_number(e).sql if e.type.kind == "null" else sort_key(e)
 
 
 def _specification(
@@ -189,20 +198,38 @@ def _specification(
     if partition:
         values = [translator.expr(p, scope) for p in partition]
         parts.append("PARTITION BY " + ", ".join(map(group_key, values)))
-        sorted_by += [f"{sort_key(e)} NULLS FIRST" for e in values]
+        sorted_by += [f"{_sort_key(e)} NULLS FIRST" for e in values]
     ordered, keys = _list_order_keys(translator, order, scope)
     sorted_by += keys
-    is_ranking = call_name(node.this) in WINDOW_ONLY.difference(_BY_POSITION, _BY_FRAME_POSITION)
-    if breaks_ties or (_has_rows_frame(node, scope) and not is_ranking):
+    frame_sql = ""
+    if frame is not None:
+        _check_frame(frame, ordered, label)
+        frame_sql = _frame(translator, frame, scope, ordered, label)
+    uses_frame = call_name(node.this) not in WINDOW_ONLY.difference(_BY_FRAME_POSITION)
+    if breaks_ties or (uses_frame and _has_rows_frame(node, scope)):
         keys += _list_ties(scope)
+    elif uses_frame and frame is not None and _list_distances(frame):
+        keys = [order_term(_range_key(ordered[0]), order[0])]
     if keys:
         parts.append("ORDER BY " + ", ".join(keys))
     # MySQL sorts the rows for each window, and returns them in the order of the last one.
     scope.window_order = sorted_by or scope.window_order
-    if frame is not None:
-        _check_frame(frame, ordered, label)
-        parts.append(_frame(translator, frame, scope))
+    if uses_frame and frame_sql:
+        parts.append(frame_sql)
     return " ".join(parts)
+
+
+def _list_distances(frame: exp.Expression) -> list[exp.Expression]:
+    return [bound for bound in (frame.args["start"], frame.args.get("end")) if isinstance(bound, exp.Expression)]
+
+
+def _range_key(e: TypedSql) -> str:
+    """Return the sort key of a RANGE frame with a distance, in a type to which DuckDB can add that distance."""
+    if e.type.kind == "wide":
+        return f"CAST({as_string(e)} AS DECIMAL({types.MAX_DIGITS},{e.type.scale}))"
+    if e.type.zero == 2:
+        return zero_dates.null_if_zero(e.sql, e.type.kind)
+    return as_number(e).sql if e.type.kind == "bool" else _sort_key(e)
 
 
 def _frame_distance(translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> str:
@@ -213,16 +240,20 @@ def _frame_distance(translator: ExpressionTranslator, node: exp.Expression, scop
     return distance
 
 
-def _frame_interval(translator: ExpressionTranslator, node: exp.Interval, scope: Scope) -> str:
-    """Return the interval before PRECEDING or FOLLOWING. Raises 1210 if it is invalid."""
+def _frame_interval(translator: ExpressionTranslator, node: exp.Interval, scope: Scope, label: str) -> str:
+    """Return the interval before PRECEDING or FOLLOWING. Raises 1210 if it is invalid, 3586 if it is negative."""
     unit = unit_name(node.args["unit"])
     if "_" not in unit and unit != "SECOND":
-        return f"INTERVAL {int(float(_frame_distance(translator, node.this, scope)))} {unit}"
-    amount = translator.constant(translator.expr(node.this, scope))
+        amount = max(-1, min(int(Decimal(_frame_distance(translator, node.this, scope))), _MAX_ROWS))
+    else:
+        amount = translator.constant(translator.expr(node.this, scope))
     parts = None if amount is None else interval_parts(str(amount), unit, 0)
-    if parts is None or parts[0] < 0 or parts[1] < 0:
+    if parts is None:
         raise mysql_error(1210, "window frame")
-    return f"(to_months({parts[0]}) + to_microseconds({int(parts[1])}))"
+    if min(parts) < 0:
+        raise mysql_error(3586, label)
+    months, microseconds = min(parts[0], 12 * MAX_YEARS), min(int(parts[1]), _MAX_DAYS * _DAY_US)
+    return f"(to_months({months}) + to_microseconds({microseconds}))"
 
 
 def _check_frame(frame: exp.Expression, ordered: list[TypedSql], label: str) -> None:
@@ -236,7 +267,7 @@ def _check_frame(frame: exp.Expression, ordered: list[TypedSql], label: str) -> 
         raise mysql_error(3585, label)
     if _FRAME_SIDES.index(start) > _FRAME_SIDES.index(end):
         raise mysql_error(3586, label)
-    for distance in (bound for bound in bounds if isinstance(bound, exp.Expression)):
+    for distance in _list_distances(frame):
         is_interval = isinstance(distance, exp.Interval)
         if str(frame.args["kind"]).upper() == "ROWS":
             if is_interval:
@@ -249,14 +280,21 @@ def _check_frame(frame: exp.Expression, ordered: list[TypedSql], label: str) -> 
             raise mysql_error(3588, label)  # A DATE accepts a number of days, as an extension.
 
 
-def _frame(translator: ExpressionTranslator, frame: exp.Expression, scope: Scope) -> str:
+def _frame(
+    translator: ExpressionTranslator, frame: exp.Expression, scope: Scope, ordered: list[TypedSql], label: str
+) -> str:
     def bound(value: object, side: object) -> str:
         if isinstance(value, str):
             return f"{value} {side or ''}".strip()
         if isinstance(value, exp.Interval):
-            return f"{_frame_interval(translator, value, scope)} {side}"
+            return f"{_frame_interval(translator, value, scope, label)} {side}"
         assert isinstance(value, exp.Expression)
-        return f"{_frame_distance(translator, value, scope)} {side}"
+        distance = _frame_distance(translator, value, scope)
+        if str(kind).upper() == "ROWS":
+            return f"{distance if Decimal(distance) < _MAX_ROWS else _MAX_ROWS} {side}"
+        if ordered[0].type.kind == "date":
+            return f"{min(int(Decimal(distance)), _MAX_DAYS)} {side}"
+        return f"{distance} {side}"
 
     kind = frame.args["kind"]
     start = bound(frame.args["start"], frame.args.get("start_side"))

@@ -33,9 +33,14 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     numeric_operand,
     writes_operand_once,
 )
+from aurora_mysql.sql.lower_duckdb.size_guard import guard_padding
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.lower_duckdb.wide_decimals import as_wide
 from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
+
+#: The greatest length of a string type.
+MAX_CAST_LENGTH = 2**32 - 1
+_MAX_SECOND_DIGITS = 6
 
 
 def _arguments(target: exp.DataType) -> list[int]:
@@ -87,11 +92,13 @@ def _replace_missing_characters(e: TypedSql, charset: Charset) -> str:
 
 
 def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) -> TypedSql:
-    """Translate ``CAST(e AS target)``. Raises 1425, 1426 or 1427 for an invalid scale or precision."""
+    """Translate ``CAST(e AS target)``. Raises 1425, 1426, 1427 or 1439 for an invalid scale, precision or length."""
     kind = target.this.value if isinstance(target.this, exp.DataType.Type) else str(target.this)
     if kind == "ARRAY":
         raise misplaced_array_error()
     arguments = _arguments(target)
+    if kind in ("DATETIME", "TIMESTAMP", "TIME") and arguments and arguments[0] > _MAX_SECOND_DIGITS:
+        raise mysql_error(1426, arguments[0], "CAST", _MAX_SECOND_DIGITS)
     if kind in ("BIGINT", "INT", "UBIGINT", "UINT", "DECIMAL"):
         e = numeric_operand(e, whole=kind != "DECIMAL")
     match kind:
@@ -106,12 +113,12 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
             if charset is not None:
                 e = convert_charset(e, charset.name)
                 if e.type.kind == "binary" and arguments:
-                    return TypedSql(f"my_binary_cast({e.sql}, {arguments[0]}, {WARN})", types.BINARY, is_implicit=True)
+                    return _cast_binary(e, arguments[0])
                 if e.type.kind == "binary":
                     return e
             sql = as_string(e)
             if arguments:
-                sql = f"my_char_cast({sql}, {arguments[0]}, {WARN})"
+                sql = f"my_char_cast({sql}, {min(arguments[0], MAX_CAST_LENGTH)}, {WARN})"
             collation = connection_collation(translator.builder) if charset is None else e.type.collation
             return TypedSql(
                 sql,
@@ -119,12 +126,9 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
                 collated=e.collated and e.type.kind == "string",
             )
         case "BINARY" | "VARBINARY" | "BLOB":
-            sql = as_blob(e)
-            if arguments:
-                sql = f"my_binary_cast({sql}, {arguments[0]}, {WARN})"
-            return TypedSql(sql, types.BINARY, is_implicit=True)
+            return _cast_binary(e, arguments[0]) if arguments else TypedSql(as_blob(e), types.BINARY, is_implicit=True)
         case "DECIMAL":
-            precision = arguments[0] if arguments else 10
+            precision = arguments[0] if any(arguments) else 10
             scale = arguments[1] if len(arguments) > 1 else 0
             if scale > 30:
                 raise mysql_error(1425, scale, "", 30)
@@ -174,6 +178,13 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
                 return TypedSql(f"my_json_normal({as_string(e)})", types.JSON)
             return TypedSql(as_json(e), types.JSON)
     raise unsupported(f"CAST AS {kind}")
+
+
+def _cast_binary(e: TypedSql, length: int) -> TypedSql:
+    if length > MAX_CAST_LENGTH:
+        raise mysql_error(1439, "cast as char", MAX_CAST_LENGTH)
+    sql = guard_padding("cast_as_binary", as_blob(e), length, lambda data: f"my_binary_cast({data}, {length}, {WARN})")
+    return TypedSql(sql, types.BINARY, is_implicit=True)
 
 
 def _cast_year(e: TypedSql) -> str:

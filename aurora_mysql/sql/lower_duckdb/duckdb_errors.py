@@ -48,9 +48,9 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
         return mysql_error(1242)
     if "must appear in the GROUP BY clause" in text:
         return mysql_error(1140, 1, "")
-    if "Max expression depth limit" in text:
+    if "Max expression depth limit" in text or "the UDF: RecursionError" in text:
         return stack_overrun_error()
-    if isinstance(error, duckdb.OutOfMemoryException):
+    if isinstance(error, duckdb.OutOfMemoryException) or "the UDF: MemoryError" in text:
         return mysql_error(1041)
     if isinstance(error, duckdb.OutOfRangeException | duckdb.ConversionException) and _OVERFLOW.search(text):
         is_decimal = "DECIMAL" in text or "HUGEINT addition" in text  # the latter is that of a sum

@@ -10,6 +10,7 @@ That repeats the argument, so for a long argument only the UDF call is returned.
 
 from __future__ import annotations
 
+import math
 import re
 
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
@@ -118,11 +119,18 @@ _PORTABLE_REGEX = re.compile(
     re.VERBOSE,
 )
 _LINE_ENDS = r"\n-\r\x{85}\x{2028}\x{2029}"
+_COUNTED = re.compile(r"(\)?)\{([0-9]+),?([0-9]*)\}")
+#: DuckDB refuses a pattern with more repetitions, and Python's parser one whose groups are nested much deeper.
+_MAX_REGEX_COPIES, _MAX_REGEX_GROUPS = 1000, 100
 
 
 def try_native_regex(pattern: str) -> str | None:
     """Return `pattern` for DuckDB's regexp_matches, or None if it could match differently than in ICU."""
     if not _PORTABLE_REGEX.fullmatch(pattern) or any(set_syntax in pattern for set_syntax in ("&&", "--", "[:")):
+        return None
+    counts = [(group, max(int(low), int(high or 0), 1)) for group, low, high in _COUNTED.findall(pattern)]
+    copies = math.prod(count for group, count in counts if group) * (sum(n for group, n in counts if not group) or 1)
+    if copies > _MAX_REGEX_COPIES or pattern.count("(") > _MAX_REGEX_GROUPS:
         return None
     try:
         re.compile(pattern)

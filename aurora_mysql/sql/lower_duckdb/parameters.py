@@ -66,7 +66,10 @@ def diagnostics(ctx: SessionContext) -> Diagnostics:
         def current_zone() -> dt.tzinfo:
             return dt.UTC if (owner := session()) is None else owner.settings.tzinfo
 
-        ctx.diagnostics = Diagnostics(warn, is_killed, current_zone)
+        def max_packet_bytes() -> int | None:
+            return None if (owner := session()) is None else owner.variables.get("max_allowed_packet")
+
+        ctx.diagnostics = Diagnostics(warn, is_killed, current_zone, max_packet_bytes)
     return ctx.diagnostics
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
-from aurora_mysql.sql.lower_duckdb.expression import SESSION, TypedSql, evaluate_once
+from aurora_mysql.sql.lower_duckdb.expression import SESSION, WARN, TypedSql, evaluate_once
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT
 
 #: Nested string functions are checked once per this many levels, and only for strings above this many bytes.
@@ -14,6 +15,23 @@ UNCHECKED_LEVELS, _UNCHECKED_BYTES = 8, 4096
 def guard_packet_size(function: str, bound: str, size: str, result: str) -> str:
     """Return `result`, of `size` bytes, or NULL if it exceeds max_allowed_packet. `bound` estimates `size`."""
     return guard_size(bound, f"my_fits('{function}', {size}, {SESSION})", result)
+
+
+def guard_padding(function: str, value: str, size: int | str, pad: Callable[[str], str]) -> str:
+    """Return `pad(value)`, which has at least `size` bytes, or NULL if that exceeds max_allowed_packet.
+
+    `size` is a number, or SQL that may be repeated.
+    """
+    if isinstance(size, int) and size <= ORDINARY_TEXT:
+        return pad(value)
+
+    def guarded(once: str) -> str:
+        # The added 0 depends on the row. For a constant, DuckDB would check one result instead of a whole vector.
+        row_size = f"{size} + CAST(least(hash({once}), 0) AS BIGINT)"
+        fits = f"my_fits('{function}', {row_size}, {WARN})"
+        return guard_size(str(size), fits, pad(once))
+
+    return evaluate_once(value, guarded)
 
 
 def guard_size(bound: str, fits: str, result: str) -> str:

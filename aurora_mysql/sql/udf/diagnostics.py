@@ -23,7 +23,7 @@ class Diagnostics:
 
     `warn` takes the level, number and message; it may be called from any thread and must be bounded. `is_killed`
     reports KILL QUERY, which DuckDB itself checks only between vectors of about 2,000 rows. `zone` returns the
-    session's current time zone.
+    session's current time zone, and `max_packet_bytes` its max_allowed_packet, or None for the default.
     """
 
     def __init__(
@@ -31,10 +31,11 @@ class Diagnostics:
         warn: Callable[[str, int, str], None],
         is_killed: Callable[[], bool] = lambda: False,
         zone: Callable[[], dt.tzinfo] = lambda: dt.UTC,
+        max_packet_bytes: Callable[[], int | None] = lambda: None,
     ) -> None:
         self.token = next(_tokens)
         self.strict = False
-        self.warn, self.is_killed, self.zone = warn, is_killed, zone
+        self.warn, self.is_killed, self.zone, self.max_packet_bytes = warn, is_killed, zone, max_packet_bytes
         _open[self.token] = self
 
 
@@ -58,6 +59,12 @@ def zone_of(token: int) -> dt.tzinfo | None:
     """Return the time zone of the session of `token`, or None if there is no such session."""
     session = _open.get(token)
     return None if session is None else session.zone()
+
+
+def find_max_packet_bytes(token: int) -> int | None:
+    """Return max_allowed_packet of the session of `token`, or None for the default."""
+    session = _open.get(token)
+    return None if session is None else session.max_packet_bytes()
 
 
 def end_if_killed(token: int) -> None:

@@ -39,6 +39,16 @@ def parse_argument(text: str, position: int, function: str) -> Any:
         raise mysql_error(3141, position, function, error.reason, error.position, "") from None
 
 
+def parse_string(quoted: str, *, strict: bool = True) -> str:
+    """Parse a JSON string. Raises json.JSONDecodeError, also for half of a surrogate pair, which UTF-8 can't encode."""
+    text: str = json.loads(quoted, strict=strict)
+    try:
+        text.encode()
+    except UnicodeEncodeError as error:
+        raise json.JSONDecodeError("The surrogate pair in string is invalid.", quoted, error.start + 1) from None
+    return text
+
+
 def json_quote(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)
 

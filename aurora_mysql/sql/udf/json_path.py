@@ -8,17 +8,21 @@ from collections.abc import Iterable
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.udf.json import parse_string
+from aurora_mysql.sql.udf.numeric import parse_clamped_integer
 from aurora_mysql.util.memoize import bounded_cache
 
 _STEP = re.compile(
     r"""\s*(?:
         \.\s*(?: "((?:[^"\\]|\\.)*)" | ([A-Za-z_$\u0080-\uffff][\w$]*) | (\*) )
-      | \[\s*(?: (\*) | (last)?\s*(-?\s*[0-9]+)? (?:\s+to\s+(last)?\s*(-?\s*[0-9]+)?)? )\s*\]
+      | \[\s*+(?: (\*) | (last)?\s*+(-?\s*+[0-9]++)?\s*+ (?:(?<=\s)to\s++(last)?\s*+(-?\s*+[0-9]++)?)? )\s*+\]
       | (\*\*)
     )""",
     re.VERBOSE,
 )
 _ANY_MEMBER, _ANY_ITEM, _ANY_DEPTH = ("*",), ("[*]",), ("**",)
+#: No array has an item at this index.
+_MAX_INDEX = 2**32
 
 #: A member's key, an array index (negative from the end), one of the three wildcards, or ("to", first, last).
 Step = Any
@@ -40,7 +44,7 @@ def parse_path(path: str) -> tuple[Step, ...]:
         if end_last or end_index is not None:
             steps.append(("to", _index(last, index), _index(end_last, end_index)))
         elif quoted is not None or name is not None:
-            steps.append(name or json.loads(f'"{quoted}"'))
+            steps.append(name or _parse_key(quoted, match.end()))
         elif any_member or any_item or any_depth:
             steps.append(_ANY_MEMBER if any_member else _ANY_ITEM if any_item else _ANY_DEPTH)
         else:
@@ -49,8 +53,15 @@ def parse_path(path: str) -> tuple[Step, ...]:
     return tuple(steps)
 
 
+def _parse_key(quoted: str, position: int) -> str:
+    try:
+        return parse_string(f'"{quoted}"')
+    except json.JSONDecodeError:
+        raise mysql_error(3143, position, "") from None
+
+
 def _index(last: str | None, digits: str | None) -> int:
-    index = int((digits or "0").replace(" ", ""))
+    index = max(-_MAX_INDEX, min(parse_clamped_integer("".join((digits or "0").split())), _MAX_INDEX))
     return index - 1 if last else index
 
 
@@ -147,24 +158,27 @@ def member_path(path: str, key: str) -> str:
     return f"{path}.{key}" if re.fullmatch(r"[A-Za-z_]\w*", key) else f"{path}.{json.dumps(key)}"
 
 
-def expand_path(value: Any, steps: tuple[Step, ...], path: str = "$") -> list[str]:
+def expand_path(root: Any, steps: tuple[Step, ...]) -> Iterable[str]:
     """Return the paths, without wildcards, of the values that `steps` match."""
-    if not steps:
-        return [path]
-    step, rest = steps[0], steps[1:]
-    children: list[tuple[str, Any, bool]] = []
-    if isinstance(value, dict):
-        children = [(member_path(path, key), child, step in (key, _ANY_MEMBER)) for key, child in value.items()]
-    elif isinstance(value, list):
-        indexes = _matching_keys(value, step)
-        children = [(f"{path}[{n}]", child, n in indexes) for n, child in enumerate(value)]
-    paths: list[str] = []
-    for child_path, child, is_match in children:
-        if step == _ANY_DEPTH:
-            paths += expand_path(child, steps, child_path)
-        if is_match or step == _ANY_DEPTH:
-            paths += expand_path(child, rest, child_path)
-    return paths
+    found = {"$": root}
+    for step in steps:
+        matches: dict[str, Any] = {}
+        pending = list(found.items())
+        while pending:
+            path, value = pending.pop()
+            if step == _ANY_DEPTH and path in matches:
+                continue  # several wildcards reach one value in exponentially many ways
+            children = [
+                (member_path(path, key) if isinstance(key, str) else f"{path}[{key}]", value[key])
+                for key in _matching_keys(value, step)
+            ]
+            if step == _ANY_DEPTH:
+                matches[path] = value
+                pending += children
+            else:
+                matches.update(children)
+        found = matches
+    return found
 
 
 def resolve_steps(root: Any, steps: tuple[Step, ...]) -> tuple[Step, ...]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from dataclasses import dataclass, field
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation, localcontext
@@ -141,7 +142,9 @@ def _convert(value: Any, column: TableColumn) -> str | None:
     if column.kind == "decimal":
         return _decimal(value, column)
     if column.kind in ("double", "float"):
-        return repr(float(_number(value)))
+        if math.isinf(number := float(_number(value))):
+            raise _InvalidValue
+        return repr(number)
     text = {True: "true", False: "false"}[value] if isinstance(value, bool) else value
     text = str(text) if isinstance(text, str) else strip_tags(dump_json(text))
     if column.kind in ("date", "datetime"):
@@ -171,18 +174,20 @@ def _number(value: Any) -> Decimal:
 
 
 def _integer(value: Any, column: TableColumn) -> str:
-    number = int(_number(value).to_integral_value(ROUND_HALF_UP))
+    number = _number(value).to_integral_value(ROUND_HALF_UP)
     low, high = _RANGES[column.kind]
     low, high = (low if column.low is None else column.low), (high if column.high is None else column.high)
     if not low <= number <= high:
         raise _InvalidValue
-    return str(number)
+    return str(int(number))
 
 
 def _decimal(value: Any, column: TableColumn) -> str:
     with localcontext() as exact:
         exact.prec = 120
-        number = _number(value).quantize(Decimal(1).scaleb(-column.scale), ROUND_HALF_UP)
-        if abs(number) >= Decimal(10) ** (column.length - column.scale):
+        number, limit = _number(value), Decimal(10) ** (column.length - column.scale)
+        if number.copy_abs() < limit:  # a larger number may have more digits than the context
+            number = number.quantize(Decimal(1).scaleb(-column.scale), ROUND_HALF_UP)
+        if number.copy_abs() >= limit:
             raise _InvalidValue
         return format(number, "f")

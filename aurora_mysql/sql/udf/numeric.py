@@ -9,6 +9,7 @@ import sys
 from decimal import ROUND_DOWN, ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.catalog.values.text_format import format_fitted, format_fixed
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
 
@@ -78,14 +79,17 @@ def leading_decimal(text: str, precision: int, scale: int, warn: int) -> str:
         return format(value.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP), "f")
 
 
+def parse_clamped_integer(numeral: str) -> int:
+    """Parse digits with an optional sign. A number far beyond all integer types becomes a shorter one that still is."""
+    digits = numeral.lstrip("+-").lstrip("0")
+    value = int(digits or "0") if len(digits) <= _MAX_DIGITS else _TOO_LARGE
+    return -value if numeral.startswith("-") else value
+
+
 def _integer_prefix(text: str, warn: int) -> tuple[int, bool]:
     """Return the integer that `text` starts with, and whether it is all of `text` and fits 64 bits. Warn if not."""
     match = _LEADING_INTEGER.match(text)
-    numeral = match[1] if match else "0"
-    if len(numeral.lstrip("+-").lstrip("0")) <= _MAX_DIGITS:
-        value = int(numeral)
-    else:
-        value = -_TOO_LARGE if numeral.startswith("-") else _TOO_LARGE
+    value = parse_clamped_integer(match[1]) if match else 0
     is_whole = match is not None and not text[match.end() :].strip(string.whitespace)
     is_exact = is_whole and -(2**63) <= value < 2**64
     if not is_exact:
@@ -129,6 +133,8 @@ def double_text(value: float, width: int = 331) -> str:
     """
     if value == 0:
         return "0"
+    if not math.isfinite(value):
+        raise mysql_error(1690, "DOUBLE", "expression")
     digits = repr(value)
     _mantissa, _, exponent_text = digits.partition("e")
     number = Decimal(digits)

@@ -6,11 +6,14 @@ operators. UDF names appear in redo records and in offloaded reads, so never ren
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from functools import cache
 from typing import Any, TypeVar
 
 import duckdb
+
+from aurora_mysql.errors import mysql_error
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -57,12 +60,28 @@ def install(connection: duckdb.DuckDBPyConnection) -> None:
     """Register every function on a new DuckDB instance."""
     for name, function, parameters, result, nulls, volatile in FUNCTIONS:
         # DuckDB's default NULL handling rejects a UDF that returns NULL for arguments that are not NULL.
-        wrapper = function if nulls else _strict(function, len(parameters or ()))
+        takes_floats = parameters is None or "DOUBLE" in parameters or "FLOAT" in parameters
+        checked = _report_overflow(function) if takes_floats else function
+        wrapper = function if nulls else _strict(checked, len(parameters or ()))
         if parameters is None:
-            wrapper = _variadic(function if nulls else _all_present(function))
+            wrapper = _variadic(checked if nulls else _all_present(checked))
         connection.create_function(name, wrapper, parameters, result, null_handling="special", side_effects=volatile)
     for name, function, types, result in VECTOR_FUNCTIONS:
         connection.create_function(name, function, types, result, type="arrow", null_handling="special")
+
+
+def _report_overflow(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Raise 1690 if `function` fails for an infinite argument. DuckDB computes on after a DOUBLE has overflowed."""
+
+    def call(*arguments: Any) -> Any:
+        try:
+            return function(*arguments)
+        except (ArithmeticError, ValueError) as error:
+            if all(math.isfinite(argument) for argument in arguments if isinstance(argument, float)):
+                raise
+            raise mysql_error(1690, "DOUBLE", "expression") from error
+
+    return call
 
 
 def _strict(function: Callable[..., Any], arity: int) -> Callable[..., Any]:

@@ -14,11 +14,11 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.udf.diagnostics import conversion_warning, end_if_killed
+from aurora_mysql.sql.udf.diagnostics import conversion_warning, end_if_killed, find_max_packet_bytes
 from aurora_mysql.sql.udf.registry import vector_udf
 from aurora_mysql.util.system_memory import available_bytes
 
-#: The longest string that a function may build: the default of max_allowed_packet.
+#: The default of max_allowed_packet, which is the longest string that a function may build.
 MAX_RESULT_BYTES = 64 << 20
 #: Strings up to this size need no check.
 ORDINARY_TEXT = 1 << 20
@@ -32,17 +32,20 @@ def is_too_long(function: str, size: int, token: int) -> bool:
     Raises:
         MySQLError: 1317 if the statement was killed; 1041 if there is not enough memory.
     """
-    if size <= ORDINARY_TEXT:
-        return size > MAX_RESULT_BYTES and _warn_too_long(function, token)
-    end_if_killed(token)
-    if size > MAX_RESULT_BYTES:
+    if size > get_max_result_bytes(token):
         return _warn_too_long(function, token)
-    _check_memory(size)
+    if size > ORDINARY_TEXT:
+        end_if_killed(token)
+        check_memory(size)
     return False
 
 
+def get_max_result_bytes(token: int) -> int:
+    return find_max_packet_bytes(token) or MAX_RESULT_BYTES
+
+
 def _warn_too_long(function: str, token: int) -> bool:
-    message = f"Result of {function}() was larger than max_allowed_packet ({MAX_RESULT_BYTES}) - truncated"
+    message = f"Result of {function}() was larger than max_allowed_packet ({get_max_result_bytes(token)}) - truncated"
     conversion_warning(token, 1301, message)
     return True
 
@@ -53,19 +56,18 @@ def fits(functions: pa.ChunkedArray, sizes: pa.ChunkedArray, tokens: pa.ChunkedA
     function, token = functions[0].as_py(), tokens[0].as_py()
     end_if_killed(token)
     byte_counts = np.asarray(sizes.combine_chunks().fill_null(0))
-    is_short = byte_counts <= MAX_RESULT_BYTES
+    is_short = byte_counts <= get_max_result_bytes(token)
     for _ in range(len(byte_counts) - int(is_short.sum())):
         _warn_too_long(function, token)
-    _check_memory(int(byte_counts[is_short].sum()))
+    check_memory(int(byte_counts[is_short].sum()))
     return pa.array(is_short)
 
 
 @vector_udf("my_times", ["VARCHAR", "BIGINT", "BIGINT", "BIGINT"], "BIGINT")
 def times(functions: pa.ChunkedArray, counts: pa.ChunkedArray, sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> Any:
     """Return how often to repeat strings of `sizes` bytes: `counts`, at least 0, or NULL if the result is too long."""
-    count = pc.min_element_wise(
-        pc.max_element_wise(counts, 0, skip_nulls=False), MAX_RESULT_BYTES + 1, skip_nulls=False
-    )
+    too_many = get_max_result_bytes(tokens[0].as_py()) + 1
+    count = pc.min_element_wise(pc.max_element_wise(counts, 0, skip_nulls=False), too_many, skip_nulls=False)
     size = pc.multiply(count, sizes)
     return pc.if_else(fits(functions, size, tokens), count.combine_chunks(), None)
 
@@ -91,7 +93,7 @@ def has_memory(sizes: pa.ChunkedArray, tokens: pa.ChunkedArray) -> pa.Array:
     return pa.array(np.ones(len(sizes), dtype=bool))
 
 
-def _check_memory(size: int) -> None:
+def check_memory(size: int) -> None:
     """Raise 1041 if `size` bytes are not available."""
     if size > min(_MAX_VECTOR_BYTES, available_bytes() // _MEMORY_DIVISOR):
         raise mysql_error(1041)

@@ -13,6 +13,7 @@ from aurora_mysql.catalog.collations.legacy.definitions import LEGACY_COLLATIONS
 from aurora_mysql.catalog.collations.legacy.table_collation import get_table_collation
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.registry import udf
+from aurora_mysql.sql.udf.size_guard import is_too_long
 
 #: The width of a weight, which is the code point, in the binary Unicode collations that have one.
 _BINARY_WEIGHT_BYTES = {
@@ -54,7 +55,8 @@ def weight(text: str, collation: str) -> str:
 def weight_string(text: str, collation: str, length: int) -> bytes:
     """Evaluate WEIGHT_STRING. `length` is that of AS CHAR(n), or 0."""
     if length:
-        text = text[:length].ljust(length if pads_space(collation) else 0)
+        missing = max(length - len(text), 0) if pads_space(collation) else 0
+        return weight_string(text[:length], collation, 0) + weight_string(" ", collation, 0) * missing
     if (collator := find_collator(collation)) is not None:
         return collator.weight_string(text)
     if collation in LEGACY_COLLATIONS:
@@ -73,8 +75,10 @@ def char_cast(text: str, length: int, warn: int) -> str:
 
 
 @udf("my_binary_cast", ["BLOB", "BIGINT", "BIGINT"], "BLOB")
-def binary_cast(data: bytes, length: int, warn: int) -> bytes:
+def binary_cast(data: bytes, length: int, warn: int) -> bytes | None:
     """Evaluate CAST(... AS BINARY(n)), which has exactly n bytes."""
+    if is_too_long("cast_as_binary", length, warn):
+        return None
     if len(data) > length:
         quoted = data[:128].decode("utf-8", "replace")
         conversion_warning(warn, 1292, f"Truncated incorrect BINARY({length}) value: '{quoted}'")

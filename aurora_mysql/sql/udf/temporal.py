@@ -14,11 +14,12 @@ import zoneinfo
 from dataclasses import replace
 from decimal import Decimal
 from functools import cache, lru_cache
+from typing import TypeVar
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, has_time_part, truncate_fraction
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.sql.udf.diagnostics import conversion_warning, zone_of
-from aurora_mysql.sql.udf.numeric import double_text, leading_integer
+from aurora_mysql.sql.udf.numeric import double_text, leading_integer, leading_number_text, parse_clamped_integer
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal_text import (
     datetime_text,
@@ -31,6 +32,8 @@ from aurora_mysql.sql.udf.temporal_text import (
 )
 
 _MICRO = dt.timedelta(microseconds=1)
+#: A datetime, or a zero date as DuckDB or the row executor passes it.
+_Moment = TypeVar("_Moment", bound=dt.datetime | str | ZeroDate)
 
 
 @udf("my_datetime", ["VARCHAR", "BIGINT"], "TIMESTAMP")
@@ -144,7 +147,7 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
             return None
         if last == "MICROSECOND" and digits:
             digits[-1] = digits[-1].ljust(6, "0")  # As in MySQL, more than six digits carry into the seconds.
-        numbers = dict(zip(names[-len(digits) :] if digits else [], [int(d) for d in digits], strict=True))
+        numbers = dict(zip(names[-len(digits) :] if digits else [], map(parse_clamped_integer, digits), strict=True))
         months, micros = 0, Decimal(0)
         for name, number in numbers.items():
             m, u = _simple_unit(Decimal(number), name)
@@ -154,7 +157,7 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
         return _simple_unit(Decimal(leading_integer(amount, warn)), unit)
     match = re.match(r"\s*[+-]?\d*\.?\d*(?:[eE][+-]?\d+)?", amount, re.ASCII)
     text = match.group(0).strip() if match else ""
-    value = Decimal(text) if re.search(r"\d", text) else Decimal(0)
+    value = Decimal(leading_number_text(text))
     if match is None or not text or amount[match.end() :].strip(string.whitespace):
         conversion_warning(warn, 1292, f"Truncated incorrect DECIMAL value: '{amount}'")
     return _simple_unit(value, unit)
@@ -271,9 +274,17 @@ def _new_year(year: int) -> int:
     return before * 365 + before // 4 - before // 100 + before // 400 + 1
 
 
-@lru_cache(maxsize=256)
+#: MySQL's limit. For a longer name, `zoneinfo` may try to import a package for each of thousands of slashes.
+_MAX_ZONE_NAME_CHARS = 64
+
+
 def zone(name: str) -> dt.tzinfo | None:
     """Return the time zone with a MySQL name or offset, or None if it is unknown."""
+    return _find_zone(name) if len(name) <= _MAX_ZONE_NAME_CHARS else None
+
+
+@lru_cache(maxsize=256)
+def _find_zone(name: str) -> dt.tzinfo | None:
     match = re.fullmatch(r"([+-])(\d{1,2}):(\d{2})", name, re.ASCII)
     if match:
         delta = dt.timedelta(hours=int(match.group(2)), minutes=int(match.group(3)))
@@ -315,8 +326,8 @@ def _attach_zone(local: dt.datetime, tz: dt.tzinfo) -> dt.datetime:
 
 
 @udf("my_convert_tz", ["TIMESTAMP", "VARCHAR", "VARCHAR"], "TIMESTAMP")
-def convert_zone(timestamp: dt.datetime | str, source: str, target: str) -> dt.datetime | str | None:
-    if isinstance(timestamp, str):
+def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.datetime | None:
+    if not isinstance(timestamp, dt.datetime):
         return timestamp  # A zero date is the same in every zone.
     from_zone, to_zone = zone(source), zone(target)
     if from_zone is None or to_zone is None:

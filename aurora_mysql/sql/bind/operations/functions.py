@@ -41,6 +41,7 @@ from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
 from aurora_mysql.sql.lower_duckdb.expression import SESSION, WARN
 from aurora_mysql.sql.lower_duckdb.parameters import warning_token
 from aurora_mysql.sql.udf.registry import find_udf
+from aurora_mysql.sql.udf.size_guard import is_too_long
 
 _CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.STRING: to_text,
@@ -58,7 +59,7 @@ _CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
 }
 #: The functions whose opcode takes the same arguments as their Python body.
 _OPCODES: dict[str, tree.Opcode] = {
-    **{name: {"string": name} for name in ("concat", "concat_ws", "length", "char_length", "lower", "upper", "left")},
+    **{name: {"string": name} for name in ("length", "char_length", "lower", "upper", "left")},
     **{name: {"string": name} for name in ("right", "substring_index", "reverse", "lpad", "rpad", "unhex")},
     **{name: {"math": name} for name in ("sqrt", "pow", "exp", "sin", "cos", "tan", "asin", "acos")},
     **{name: {"math": name} for name in ("degrees", "radians")},
@@ -153,6 +154,19 @@ def _list_texts(site: Site) -> list[Expr]:
 
 
 # -- strings ----------------------------------------------------------------------------------------------------------
+
+
+def _bind_concat(site: Site, name: str) -> Expr:
+    body = _find_body(site)
+    assert body is not None
+
+    def join(run: Run, *arguments: str | None) -> Any:
+        sizes = [len(text.encode()) for text in arguments if text is not None]
+        if name == "concat_ws" and arguments[0] is not None:
+            sizes[0] *= len(sizes) - 2
+        return None if is_too_long(name, sum(sizes), warning_token(run.ctx, None)) else body.call(run, *arguments)
+
+    return call(site.type, {"string": name}, *_convert_arguments(site), fallback=PythonFunction(join))
 
 
 def _bind_trim(site: Site, side: str | None = None) -> Expr:
@@ -370,6 +384,7 @@ _RULES: dict[str, Callable[[Site], Expr]] = {
     **{name: partial(_bind_search, name=name) for name in ("locate", "instr", "find_in_set")},
     **{name: partial(_bind_math, name=name) for name in ("ln", "log2", "log10", "atan")},
     "log": partial(_bind_math, name="ln"),
+    **{name: partial(_bind_concat, name=name) for name in ("concat", "concat_ws")},
     "trim": _bind_trim,
     "ltrim": partial(_bind_trim, side="LEADING"),
     "rtrim": partial(_bind_trim, side="TRAILING"),

@@ -48,7 +48,7 @@ BIT_OPERATORS: dict[type, str] = {
     exp.BitwiseLeftShift: "shift_left",
     exp.BitwiseRightShift: "shift_right",
 }
-#: Only DuckDB checks the size of a longer result before it builds it.
+#: DuckDB pads to a greater length, because it checks the memory for the results of many rows together.
 _MAX_PADDED_BYTES = 4096
 _OVERFLOWS = {
     kind: failure(1690, name, "expression")

@@ -15,6 +15,7 @@ from urllib.parse import quote, unquote
 import regex
 
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.udf.numeric import parse_clamped_integer
 
 #: The key under which a reduced schema has its location in the client's schema.
 LOCATION = "location"
@@ -61,8 +62,9 @@ def _try_compile(pattern: Any) -> regex.Pattern[str] | None:
     if not isinstance(pattern, str):
         return None
     counts = _COUNT.findall(pattern)
-    nested = math.prod(max(int(count), 1) for after_group, count in counts if after_group)
-    if nested * max(1, sum(int(count) for after_group, count in counts if not after_group)) > _MAX_REPETITIONS:
+    nested = math.prod(max(parse_clamped_integer(count), 1) for after_group, count in counts if after_group)
+    single = sum(parse_clamped_integer(count) for after_group, count in counts if not after_group)
+    if nested * max(1, single) > _MAX_REPETITIONS:
         raise mysql_error(3698)
     try:
         return regex.compile(pattern, regex.ASCII, cache_pattern=False)

@@ -21,7 +21,11 @@ def _try_parse(text: str, is_case_sensitive: bool, session: int) -> Context | No
 
 
 @builtin(
-    "extractvalue", args=(STRING, STRING, CASE_SENSITIVE, WARNINGS), returns=SAME_STRING, max_length=unbounded_length
+    "extractvalue",
+    args=(STRING, STRING, CASE_SENSITIVE, WARNINGS),
+    returns=SAME_STRING,
+    max_length=unbounded_length,
+    slow=True,
 )
 def extractvalue(text: str, path: str, is_case_sensitive: bool, session: int) -> str | None:
     expression = compile_xpath(path)
@@ -36,6 +40,7 @@ def extractvalue(text: str, path: str, is_case_sensitive: bool, session: int) ->
     args=(STRING, STRING, STRING, CASE_SENSITIVE, WARNINGS),
     returns=SAME_STRING,
     max_length=unbounded_length,
+    slow=True,
 )
 def updatexml(text: str, path: str, replacement: str, is_case_sensitive: bool, session: int) -> str | None:
     """Replace the node that `path` selects. The text is unchanged unless the path selects exactly one."""

@@ -100,10 +100,11 @@ def _extreme_date_sql(name: str, args: list[TypedSql], as_strings: str) -> str:
         for arg in args
     ]
     extreme = f"{name}({', '.join(datetimes)})"
+    zero = max(arg.type.zero if arg.type.temporal else 1 for arg in args)
     if t.kind == "date":
-        result = as_string(TypedSql(f"CAST({extreme} AS DATE)", SqlType("date", zero=t.zero)))
+        result = as_string(TypedSql(f"CAST({extreme} AS DATE)", SqlType("date", zero=zero)))
     else:
-        result = as_string(TypedSql(extreme, SqlType("datetime", scale=max(map(_fraction_digits, args)), zero=t.zero)))
+        result = as_string(TypedSql(extreme, SqlType("datetime", scale=max(map(_fraction_digits, args)), zero=zero)))
     return result if name == "greatest" else f"CASE WHEN {extreme} = {invalid} THEN {as_strings} ELSE {result} END"
 
 

@@ -39,7 +39,7 @@ _PER_YEAR = {
     "YEAR": 1, "QUARTER": 4, "MONTH": 12, "WEEK": 52, "DAY": 365, "HOUR": 8760, "MINUTE": 525_600, "SECOND": 31_536_000,
 }  # fmt: skip
 #: Amounts are clamped to this many years: DuckDB fails on much longer intervals, and MySQL overflows long before.
-_MAX_YEARS = 20_000
+MAX_YEARS = 20_000
 #: An unsigned number with this many digits fits a BIGINT.
 _BIGINT_DIGITS = 18
 _INTEGER = re.compile(r"-?[0-9]{1,9}")
@@ -96,7 +96,7 @@ def _shift(translator: ExpressionTranslator, value: TypedSql, amount: TypedSql, 
     amount, count = _coerce_amount(amount, unit), None
     if amount.is_literal and unit in _PER_YEAR and unit != "SECOND" and _INTEGER.fullmatch(str(amount.value)):
         # INTERVAL '90' DAY becomes a number, which avoids the UDF.
-        limit = _MAX_YEARS * _PER_YEAR[unit]
+        limit = MAX_YEARS * _PER_YEAR[unit]
         count = max(-limit, min(int(translator.constant(amount)), limit))
         amount = TypedSql(f"CAST({count} AS BIGINT)", types.INT)
     # Only seconds and microseconds add fractional digits. A string or a double may have any number of them.
@@ -115,7 +115,7 @@ def _shift(translator: ExpressionTranslator, value: TypedSql, amount: TypedSql, 
         if unit in _PER_YEAR and amount.type.integral:
             sql = f"({start} {'+' if sign > 0 else '-'} {_interval_sql(amount, unit, clamp=count is None)})"
             if count is None or not _stays_in_range(value, count, unit):
-                sql = f"CASE WHEN year({sql}) BETWEEN 1 AND 9999 THEN {sql} ELSE my_date_overflow({sql}, {WARN}) END"
+                sql = null_on_overflow(sql)
         else:
             sql = f"my_date_add({start}, {udf_arguments})"
         return TypedSql(f"CAST({sql} AS DATE)", types.DATE) if stays_date else TypedSql(sql, types.datetime(scale))
@@ -142,8 +142,14 @@ def _shift(translator: ExpressionTranslator, value: TypedSql, amount: TypedSql, 
     return TypedSql(f"my_date_add_text({string}, {udf_arguments})", types.STRING, is_date_string=True)
 
 
+def null_on_overflow(timestamp: str) -> str:
+    """Return a computed TIMESTAMP, or NULL with a warning if its year is not 1 to 9999."""
+    overflow = f"my_date_overflow({timestamp}, {WARN})"
+    return f"CASE WHEN year({timestamp}) BETWEEN 1 AND 9999 THEN {timestamp} ELSE {overflow} END"
+
+
 def _interval_sql(amount: TypedSql, unit: str, *, clamp: bool) -> str:
-    count, limit = as_number(amount).sql, _MAX_YEARS * _PER_YEAR[unit]
+    count, limit = as_number(amount).sql, MAX_YEARS * _PER_YEAR[unit]
     if clamp:
         count = f"CASE WHEN {count} > {limit} THEN {limit} WHEN {count} < -{limit} THEN -{limit} ELSE {count} END"
     return f"to_{unit.lower()}s({f'TRY_CAST({count} AS INTEGER)' if unit in _DATE_UNITS else count})"

@@ -25,7 +25,7 @@ from aurora_mysql.sql.lower_duckdb.scope import Scope
 from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
-from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument
+from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument, parse_string
 from aurora_mysql.sql.udf.json_path import (
     assign,
     expand_path,
@@ -97,7 +97,7 @@ def json_unquote(value: str) -> str:
     if len(value) < 2 or value[0] != '"' or value[-1] != '"':
         return value
     try:
-        return str(json.loads(value, strict=False))
+        return parse_string(value, strict=False)
     except json.JSONDecodeError as error:
         raise mysql_error(3141, 1, "json_unquote", error.msg, error.pos, "") from None
 
@@ -328,23 +328,21 @@ def json_search(
     if None in paths:
         return None
     root = parse_argument(document, 1, "json_search")
-    prefixes = [prefix for path in paths for prefix in expand_path(root, parse_path(str(path)))] if paths else ["$"]
+    searched = {prefix for path in paths for prefix in expand_path(root, parse_path(str(path)))} if paths else {"$"}
     matches: list[str] = []
 
-    def is_searched(path: str) -> bool:
-        return any(path == prefix or path.startswith((f"{prefix}.", f"{prefix}[")) for prefix in prefixes)
-
-    def visit(value: Any, path: str) -> None:
+    def visit(value: Any, path: str, is_searched: bool) -> None:
+        is_searched = is_searched or path in searched
         if isinstance(value, dict):
             for key, child in value.items():
-                visit(child, member_path(path, key))
+                visit(child, member_path(path, key), is_searched)
         elif isinstance(value, list):
             for index, child in enumerate(value):
-                visit(child, f"{path}[{index}]")
-        elif type(value) is str and is_searched(path) and like(value, pattern, escape or "\\", True):
+                visit(child, f"{path}[{index}]", is_searched)
+        elif type(value) is str and is_searched and like(value, pattern, escape or "\\", True):
             matches.append(path)
 
-    visit(root, "$")
+    visit(root, "$", False)
     return dump_json(matches if wants_all and len(matches) > 1 else matches[0]) if matches else None
 
 

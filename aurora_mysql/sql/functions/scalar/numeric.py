@@ -31,6 +31,8 @@ from aurora_mysql.sql.udf.registry import udf
 
 #: Every integer with fewer digits fits a BIGINT.
 _BIGINT_DIGITS = 18
+#: No number has a digit this far from its point.
+_MAX_PLACES = 400
 
 
 def _math_function(name: str, compute: Callable[[float], float], domain: str = "") -> None:
@@ -40,9 +42,12 @@ def _math_function(name: str, compute: Callable[[float], float], domain: str = "
     @builtin(name, args=(DOUBLE,), returns=types.DOUBLE, sql=sql)
     def evaluate(x: float) -> float | None:
         try:
-            return compute(x)
+            result = compute(x)
         except ValueError:
             return None
+        if math.isinf(result):
+            raise mysql_error(1690, "DOUBLE", f"{name}({x})")
+        return result
 
 
 _math_function("sqrt", math.sqrt, ">= 0")
@@ -70,7 +75,7 @@ def _exp_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
 
 @builtin("cot", args=(DOUBLE,), returns=types.DOUBLE)
 def cot(angle: float) -> float:
-    if not (tangent := math.tan(angle)):
+    if not (tangent := math.tan(angle)) or math.isinf(1 / tangent):
         raise mysql_error(1690, "DOUBLE", f"cot({angle})")
     return 1 / tangent
 
@@ -160,6 +165,7 @@ def _round_sql(translator: ExpressionTranslator, args: list[TypedSql], *, half: 
     """Translate ROUND (`half`) or TRUNCATE. A constant second argument lowers a DECIMAL's scale, never raises it."""
     n = as_number(args[0])
     places = constant_integer(translator, args[1]) if len(args) > 1 else 0
+    places = None if places is None else max(-_MAX_PLACES, min(places, _MAX_PLACES))
     if n.type.integral and places is not None and places >= 0:
         return n
     places_sql = as_integer(args[1]) if len(args) > 1 else "0"
@@ -198,14 +204,15 @@ def _round_sql(translator: ExpressionTranslator, args: list[TypedSql], *, half: 
 
 def _round_decimal_sql(n: TypedSql, places: int, *, half: bool) -> str:
     """Return SQL that is exact after a cast to the result type, which rounds half away from zero."""
+    if -places >= types.MAX_DIGITS + half:
+        return f"sign({n.sql}) * 0"
     if half:
         return f"round({n.sql}, {places})" if places < 0 else n.sql
     if places >= n.type.scale:
         return n.sql
     power = 10 ** abs(places)
     if places < 0:
-        whole = f"CAST(trunc({n.sql}) AS HUGEINT)"
-        return f"({whole} // {power}) * {power}" if -places < types.MAX_DIGITS else f"{whole} * 0"
+        return f"(CAST(trunc({n.sql}) AS HUGEINT) // {power}) * {power}"
     return f"{n.sql} - ({n.sql} % CAST({1 / power:.{places}f} AS DECIMAL({places + 1},{places})))"
 
 

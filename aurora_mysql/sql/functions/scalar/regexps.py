@@ -8,7 +8,9 @@ GIL and runs for as long as regexp_time_limit allows.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypeVar
@@ -25,7 +27,8 @@ from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, SESSI
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.icu.pattern import translate_pattern
-from aurora_mysql.sql.udf.icu.replacement import translate_replacement
+from aurora_mysql.sql.udf.icu.replacement import count_literal_characters, list_inserted_groups, translate_replacement
+from aurora_mysql.sql.udf.size_guard import check_memory, get_max_result_bytes
 from aurora_mysql.util.memoize import bounded_cache
 
 _T = TypeVar("_T")
@@ -54,7 +57,7 @@ class _Pattern:
     has_old_syntax: bool = False
 
 
-@bounded_cache(calls=1024, items=100_000)
+@bounded_cache(calls=1024, items=100_000, count_items=lambda pattern: sys.getsizeof(pattern.compiled) >> 10)
 def _compile(pattern: str, flags: str) -> _Pattern:
     """Compile `pattern` with the letters of MySQL's match type, of which the last `c` or `i` counts."""
     if not pattern.startswith(_OLD_SYNTAX_MARK):
@@ -276,7 +279,34 @@ def regexp_replace(
             return value
         raise
     if occurrence == 0:
+        if _may_grow_long(value, template, 2 * len(value) + 1, session):
+            matches = partial(compiled.compiled.finditer, value, start - 1)
+            _run_with_limit(
+                compiled, value, limit, session, lambda **more: _check_size(value, template, matches(**more), session)
+            )
         replace_all = partial(compiled.compiled.sub, template, value, pos=start - 1)
         return str(_run_with_limit(compiled, value, limit, session, replace_all))
-    match = _find_match(value, pattern, start, occurrence, flags, limit, session)
-    return value if match is None else f"{value[: match.start()]}{match.expand(template)}{value[match.end() :]}"
+    if (match := _find_match(value, pattern, start, occurrence, flags, limit, session)) is None:
+        return value
+    if _may_grow_long(value, template, 1, session):
+        _check_size(value, template, [match], session)
+    return f"{value[: match.start()]}{match.expand(template)}{value[match.end() :]}"
+
+
+def _may_grow_long(value: str, template: str, match_count: int, session: int) -> bool:
+    """Return False if that many matches can't make the result too long, even if each group has all of `value`."""
+    inserted = len(template) + template.count("\\") * len(value)
+    return len(value) + match_count * inserted > get_max_result_bytes(session)
+
+
+def _check_size(value: str, template: str, matches: Iterable[regex.Match[str]], session: int) -> None:
+    """Raise 3684 if replacing `matches` makes `value` longer than max_allowed_packet, or 1041 for lack of memory."""
+    groups = Counter(list_inserted_groups(template))
+    size, literal_size, max_size = len(value), count_literal_characters(template), get_max_result_bytes(session)
+    for match in matches:
+        size += literal_size - len(match[0]) + sum(times * len(match[group] or "") for group, times in groups.items())
+        if size - (len(value) - match.end()) > max_size:  # later matches may remove the rest of `value`
+            break
+    if size > max_size:
+        raise mysql_error(3684)
+    check_memory(size)

@@ -33,7 +33,7 @@ from aurora_mysql.sql.functions.registry import (
 )
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, operators
 from aurora_mysql.sql.lower_duckdb.binary_strings import is_binary_operation, to_byte_text
-from aurora_mysql.sql.lower_duckdb.casts import cast
+from aurora_mysql.sql.lower_duckdb.casts import MAX_CAST_LENGTH, cast
 from aurora_mysql.sql.lower_duckdb.coercibility import (
     IMPLICIT,
     check_mix,
@@ -52,6 +52,7 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     text_literal,
 )
 from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower_duckdb.size_guard import guard_padding
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.registry import udf
 
@@ -273,6 +274,10 @@ def soundex(value: str) -> str:
     return result.ljust(4, "0")
 
 
+#: The longest weight of the space, with which WEIGHT_STRING pads.
+_MAX_WEIGHT_BYTES = 3
+
+
 @special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length)
 def weight_string(translator: ExpressionTranslator, node: exp.WeightString, scope: Scope) -> TypedSql:
     value = translator.expr(node.this, scope)
@@ -280,13 +285,19 @@ def weight_string(translator: ExpressionTranslator, node: exp.WeightString, scop
     if target := node.args.get("to"):
         translator.builder.pin_literals(node)
         if value.type.kind == "string" and target.is_type("char") and target.expressions:
-            length = int(target.expressions[0].name)
+            length = min(int(target.expressions[0].name), MAX_CAST_LENGTH)
         else:
             value = cast(translator, value, target)
     if value.type.kind == "binary" or not value.type.textual:
         return TypedSql(value.sql if value.type.textual else "CAST(NULL AS BLOB)", types.BINARY)
     collation = value.type.collation or connection_collation(translator.builder)
-    return TypedSql(f"my_weight_string({as_string(value)}, '{collation}', {length})", types.BINARY)
+    sql = guard_padding(
+        "weight_string",
+        as_string(value),
+        length * _MAX_WEIGHT_BYTES,
+        lambda text: f"my_weight_string({text}, '{collation}', {length})",
+    )
+    return TypedSql(sql, types.BINARY)
 
 
 @in_duckdb("charset", arity=1, returns=types.STRING)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -37,7 +38,7 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     text_literal,
 )
 from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size, guard_size
+from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size, guard_padding, guard_size
 from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
@@ -47,6 +48,8 @@ _MAX_CHARACTER_BYTES = 4
 _MAX_CHAIN_LENGTH = 50
 #: LPAD and RPAD skip the size guard up to this length.
 _MAX_UNGUARDED_PADDING = 1000
+#: The UDFs with which REPEAT, SPACE, LPAD, RPAD, REPLACE and casts check the size of their results.
+_SIZE_CHECK = re.compile(r"my_(times|[lr]pad|(replace_)?fits)\(")
 
 
 @builtin(
@@ -104,12 +107,28 @@ def _concat_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str |
 
 
 def _concatenate(translator: ExpressionTranslator, operands: list[str], length_function: str) -> str:
-    """Join `operands`. The size guard is needed only if one of them reads a column or variable that may be long."""
+    """Join `operands`. The size guard is needed only if they read or build strings that may be long."""
+
+    def guarded(parts: list[str]) -> str:
+        size = _chain(" + ", [f"{length_function}({part})" for part in parts])
+        return guard_packet_size("concat", size, size, _chain(" || ", parts))
+
+    if _count_built_strings(translator, operands) > 1:
+        return _evaluate_each_once(operands, guarded)
     sql = _chain(" || ", operands)
-    if not translator.builder.may_be_long(translator.expand_shared(sql)):
-        return sql
-    size = _chain(" + ", [f"{length_function}({operand})" for operand in operands])
-    return guard_packet_size("concat", size, size, sql)
+    return guarded(operands) if translator.builder.may_be_long(translator.expand_shared(sql)) else sql
+
+
+def _count_built_strings(translator: ExpressionTranslator, operands: list[str]) -> int:
+    """Return how many operands have a function that can build a long string from short arguments."""
+    return sum(_SIZE_CHECK.search(translator.expand_shared(operand)) is not None for operand in operands)
+
+
+def _evaluate_each_once(operands: list[str], form: Callable[[list[str]], str]) -> str:
+    """Apply `form` within a lambda. Elsewhere DuckDB would join constants even in a branch that is not taken."""
+    fields = ", ".join(f"p{number}: {operand}" for number, operand in enumerate(operands))
+    parts = [f"struct_extract(parts_, 'p{number}')" for number in range(len(operands))]
+    return f"list_transform([{{{fields}}}], lambda parts_: {form(parts)})[1]"
 
 
 def _chain(operator: str, operands: list[str]) -> str:
@@ -135,8 +154,20 @@ def concat_ws(separator: str | None, *values: str | None) -> str | None:
 
 
 @concat_ws.duckdb
-def _concat_ws_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    return f"CASE WHEN {as_string(args[0])} IS NULL THEN NULL ELSE concat_ws({', '.join(map(as_string, args))}) END"
+def _concat_ws_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+    def join(parts: list[str]) -> str:
+        return f"CASE WHEN {parts[0]} IS NULL THEN NULL ELSE concat_ws({', '.join(parts)}) END"
+
+    def guarded(parts: list[str]) -> str:
+        sizes = [f"COALESCE(strlen({part}) + strlen({parts[0]}), 0)" for part in parts[1:]]
+        size = f"({_chain(' + ', sizes)} - strlen({parts[0]}))"
+        return guard_packet_size("concat_ws", size, size, join(parts))
+
+    operands = list(map(as_string, args))
+    may_be_long = translator.builder.may_be_long(translator.expand_shared(" ".join(operands)))
+    if may_be_long or len(operands) > _MAX_CHAIN_LENGTH or _count_built_strings(translator, operands):
+        return _evaluate_each_once(operands, guarded)
+    return join(operands)
 
 
 class _CaseMap(dict[int, str]):
@@ -200,11 +231,14 @@ def _pad(name: str, value: str, length: int, padding: str, warn: int) -> str | N
 
 def _pad_sql(name: str, translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
     value, length, padding = args
-    if not (length.is_literal and length.type.kind == "int" and padding.is_literal and padding.type.kind == "string"):
+    is_constant = length.is_literal and length.type.kind == "int" and padding.is_literal
+    is_plain = is_constant and padding.type.kind == "string" and padding.value
+    if is_plain and 0 <= translator.constant(length) <= _MAX_UNGUARDED_PADDING:
+        return f"{name}({as_string(value)}, {length.value}, {text_literal(translator.constant(padding))})"
+    text, size, filler = as_string(value), as_integer(length), as_string(padding)
+    if not duckdb_forms.may_repeat(text, size):
         return None
-    if not padding.value or not 0 <= translator.constant(length) <= _MAX_UNGUARDED_PADDING:
-        return None
-    return f"{name}({as_string(value)}, {length.value}, {text_literal(translator.constant(padding))})"
+    return guard_padding(name, text, size, lambda once: f"my_{name}({once}, {size}, {filler}, {WARN})")
 
 
 for _name in ("lpad", "rpad"):

@@ -145,7 +145,8 @@ def _substring_index_sql(translator: ExpressionTranslator, args: list[TypedSql])
         return None
     if not (constant_count := constant_integer(translator, count)):
         return None
-    return duckdb_forms.substring_index(as_string(value), text_literal(translator.constant(delimiter)), constant_count)
+    clamped = max(-_MAX_POSITION, min(constant_count, _MAX_POSITION))
+    return duckdb_forms.substring_index(as_string(value), text_literal(translator.constant(delimiter)), clamped)
 
 
 @_part_of_string("reverse", args=(STRING,), has_udf=False)

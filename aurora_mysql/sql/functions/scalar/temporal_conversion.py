@@ -14,6 +14,7 @@ from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
+from aurora_mysql.sql.functions.scalar.intervals import null_on_overflow
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower_duckdb.builder import date_rules, zero_date_level
 from aurora_mysql.sql.lower_duckdb.expression import (
@@ -25,6 +26,7 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     as_double,
     as_string,
     as_time,
+    evaluate_once,
     temporal_string,
     text_literal,
 )
@@ -75,7 +77,7 @@ def time(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
 def timestamp(translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     value, digits = args[0], _precision(translator, *args)
     if len(args) > 1:
-        return TypedSql(f"({as_calendar_datetime(value)} + {_addend_sql(translator, args[1])})", types.datetime(digits))
+        return TypedSql(_shift_datetime_sql(value, "+", _addend_sql(translator, args[1])), types.datetime(digits))
     rules = date_rules(translator.builder)
     zero = value.type.zero if value.type.temporal else zero_date_level(rules)
     return TypedSql(as_datetime(value, rules), SqlType("datetime", scale=digits, zero=zero))
@@ -190,12 +192,17 @@ def _addend_sql(translator: ExpressionTranslator, arg: TypedSql) -> str:
     return as_time(arg)
 
 
+def _shift_datetime_sql(value: TypedSql, operator: str, addend: str) -> str:
+    """Add or subtract a time. A result outside the years 1 to 9999 is NULL, with a warning."""
+    return evaluate_once(f"({as_calendar_datetime(value)} {operator} {addend})", null_on_overflow)
+
+
 def _add_time_sql(operator: str, translator: ExpressionTranslator, args: list[TypedSql]) -> TypedSql:
     digits, value, addend = _precision(translator, *args), args[0], _addend_sql(translator, args[1])
     if value.type.kind in ("datetime", "date"):
-        return TypedSql(f"({as_calendar_datetime(value)} {operator} {addend})", types.datetime(digits))
+        return TypedSql(_shift_datetime_sql(value, operator, addend), types.datetime(digits))
     if _is_datetime_literal(translator, value):
-        total = TypedSql(f"({as_calendar_datetime(value)} {operator} {addend})", types.datetime(6 if digits else 0))
+        total = TypedSql(_shift_datetime_sql(value, operator, addend), types.datetime(6 if digits else 0))
         return TypedSql(as_string(total), types.STRING, is_date_string=True)
     if value.type.kind == "time":
         sql = f"my_clamp_time(CAST(epoch({as_time(value)} {operator} {addend}) AS DOUBLE), {WARN})"
@@ -224,7 +231,7 @@ def _date_format_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> 
     value, pattern = args
     if (locale := translator.builder.plan_ctx.settings.lc_time_names) != DEFAULT_LOCALE:
         return f"my_locale_date_format({', '.join(date_format.coerce(args))}, '{locale}')"
-    if value.type.kind not in ("date", "datetime") or not isinstance(pattern.value, str):
+    if value.type.kind not in ("date", "datetime") or not isinstance(pattern.value, str) or not pattern.value:
         return None
     if not set(re.findall(r"(?s)%.?", pattern.value)) <= _STRFTIME_SPECIFIERS.keys():
         return None

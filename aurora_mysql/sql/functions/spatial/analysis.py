@@ -183,6 +183,6 @@ def point_at_fraction(line: Shape, fraction: float) -> Geometry:
 def points_at_fractions(line: Shape, fraction: float) -> Geometry:
     step = _measure_line(line) * fraction
     _check_distance(fraction, 1)
-    count = int(min(1 / fraction, 2**32)) if step else 1
+    count = int(min(1 / fraction, 2**32)) if step and fraction else 1
     check_size(count, count)
     return Geometry(Kind.MULTIPOINT, measures.locate_points(line, (step * number for number in range(1, count + 1))))

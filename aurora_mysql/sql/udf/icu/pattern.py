@@ -45,13 +45,16 @@ _SET_OPERATOR = re.compile(r"&&|--")
 _SHORT_SET_OPERATOR = re.compile(r"[&-](?=\[)")
 _RANGE_DASH = re.compile(r"-(?![-\]])")
 _MAX_REPETITIONS = 2**24 - 1
+#: `regex` compiles a copy of a term for each required repetition, so nested ones multiply. It holds the GIL meanwhile,
+#: and each copy takes about a microsecond and 200 bytes. A long set counts as one term for this many characters.
+_MAX_COPIED_TERMS, _CHARS_PER_TERM = 300_000, 50
 
 
 def translate_pattern(pattern: str, flags: frozenset[str]) -> str:
     """Return `pattern` in the syntax of `regex`. `flags` has the letters of ICU's `(?dms)` that are set at the start.
 
     Raises:
-        MySQLError: 3685 to 3697, 3887, 3900 or 4007 for an invalid pattern.
+        MySQLError: 3685 to 3697, 3887, 3900 or 4007 for an invalid pattern; 3698 for one with too many repetitions.
     """
     if not pattern:
         raise mysql_error(3685)
@@ -91,14 +94,22 @@ class _Translator:
 
     def translate(self) -> str:
         parts, is_repeatable = [], False
+        # The number of compiled terms: in the pattern and each open group, in the last term, and of all copies.
+        sizes, last_size, copied = [0], 0, 0
         while self._skip_comments():
             character = self._next()
             if character in "*+?{":
                 if not is_repeatable:
                     raise self._syntax_error()
-                part, is_repeatable = self._quantifier(character), False
+                (part, required), is_repeatable = self._quantifier(character), False
+                last_size *= required
+                if (copied := copied + last_size) > _MAX_COPIED_TERMS:
+                    raise mysql_error(3698)
             else:
                 part, is_repeatable = self._term(character)
+                last_size = 1 + len(part) // _CHARS_PER_TERM + (sizes.pop() if character == ")" else 0)
+            sizes[-1] += last_size
+            sizes += [0] * (len(self._open) + 1 - len(sizes))
             parts.append(part)
         if self._open:
             raise mysql_error(3691)
@@ -132,7 +143,9 @@ class _Translator:
         lines = self._pattern[: self._position].split("\n")
         return mysql_error(3688, len(lines), len(lines[-1]))
 
-    def _quantifier(self, text: str) -> str:
+    def _quantifier(self, text: str) -> tuple[str, int]:
+        """Translate the quantifier that starts with `text`. Also return how many repetitions it requires."""
+        required = int(text == "+")
         if text == "{":
             interval = self._take(_INTERVAL)
             if interval is None:
@@ -142,9 +155,9 @@ class _Translator:
                 raise mysql_error(4007)
             if bounds[0] > bounds[-1]:
                 raise mysql_error(3693)
-            text += interval[0]
+            text, required = text + interval[0], int(bounds[0])
         mode = self._take(_QUANTIFIER_MODE)
-        return text + (mode[0] if mode else "")
+        return text + (mode[0] if mode else ""), required
 
     def _term(self, character: str) -> tuple[str, bool]:
         """Translate the term that starts with `character`. Also return True if a quantifier may follow it."""

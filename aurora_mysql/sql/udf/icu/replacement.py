@@ -14,6 +14,7 @@ _SPECIAL = re.compile(
     r"|\$(?:(?P<digits>[0-9]+)|\{(?P<name>[A-Za-z0-9]*)\})?",
     re.DOTALL,
 )
+_REFERENCE = re.compile(r"\\(?:\\|g<(\w+)>|([1-9]))")
 
 
 def translate_replacement(replacement: str, pattern: regex.Pattern[str]) -> str:
@@ -34,7 +35,19 @@ def translate_replacement(replacement: str, pattern: regex.Pattern[str]) -> str:
         character = chr(min(int(code, 16), sys.maxunicode)) if code else special["literal"]
         return character.replace("\\", "\\\\")
 
-    return _SPECIAL.sub(translate, replacement)
+    # Two escapes may form a surrogate pair. Half of one is no character.
+    return _SPECIAL.sub(translate, replacement).encode("utf-16-le", "surrogatepass").decode("utf-16-le", "ignore")
+
+
+def list_inserted_groups(template: str) -> list[int | str]:
+    """Return the number or name of each group that a template inserts."""
+    references = (named or numbered for named, numbered in _REFERENCE.findall(template))
+    return [int(group) if group.isdigit() else group for group in references if group]
+
+
+def count_literal_characters(template: str) -> int:
+    """Return the length of what a template inserts besides its groups."""
+    return len(_REFERENCE.sub(lambda reference: "" if reference.lastindex else "\\", template))
 
 
 def _numbered_group(digits: str, group_count: int) -> str:
