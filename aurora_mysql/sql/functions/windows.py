@@ -250,7 +250,7 @@ def _frame_interval(translator: ExpressionTranslator, node: exp.Interval, scope:
     parts = None if amount is None else interval_parts(str(amount), unit, 0)
     if parts is None:
         raise mysql_error(1210, "window frame")
-    if min(parts) < 0:
+    if parts[0] < 0 or parts[1] < 0:
         raise mysql_error(3586, label)
     months, microseconds = min(parts[0], 12 * MAX_YEARS), min(int(parts[1]), _MAX_DAYS * _DAY_US)
     return f"(to_months({months}) + to_microseconds({microseconds}))"

@@ -183,7 +183,7 @@ def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) ->
 def _cast_binary(e: TypedSql, length: int) -> TypedSql:
     if length > MAX_CAST_LENGTH:
         raise mysql_error(1439, "cast as char", MAX_CAST_LENGTH)
-    sql = guard_padding("cast_as_binary", as_blob(e), length, lambda data: f"my_binary_cast({data}, {length}, {WARN})")
+    sql = guard_padding("cast_as_binary", as_blob(e), length, lambda data, n: f"my_binary_cast({data}, {n}, {WARN})")
     return TypedSql(sql, types.BINARY, is_implicit=True)
 
 

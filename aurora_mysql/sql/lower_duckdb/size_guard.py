@@ -17,19 +17,23 @@ def guard_packet_size(function: str, bound: str, size: str, result: str) -> str:
     return guard_size(bound, f"my_fits('{function}', {size}, {SESSION})", result)
 
 
-def guard_padding(function: str, value: str, size: int | str, pad: Callable[[str], str]) -> str:
-    """Return `pad(value)`, which has at least `size` bytes, or NULL if that exceeds max_allowed_packet.
+def guard_padding(
+    function: str, value: str, length: int | str, pad: Callable[[str, str], str], *, unit_bytes: int = 1
+) -> str:
+    """Return `pad(value, length)`, whose length is NULL if that many units exceed max_allowed_packet.
 
-    `size` is a number, or SQL that may be repeated.
+    `length` is a number, or SQL that may be repeated. A CASE around the call would not do, because DuckDB computes
+    constants even in a branch that is not taken.
     """
-    if isinstance(size, int) and size <= ORDINARY_TEXT:
-        return pad(value)
+    longest_unchecked = ORDINARY_TEXT // unit_bytes
+    if isinstance(length, int) and length <= longest_unchecked:
+        return pad(value, str(length))
 
     def guarded(once: str) -> str:
         # The added 0 depends on the row. For a constant, DuckDB would check one result instead of a whole vector.
-        row_size = f"{size} + CAST(least(hash({once}), 0) AS BIGINT)"
-        fits = f"my_fits('{function}', {row_size}, {WARN})"
-        return guard_size(str(size), fits, pad(once))
+        unit = f"{unit_bytes} + CAST(least(hash({once}), 0) AS BIGINT)"
+        checked = f"my_times('{function}', {length}, {unit}, {WARN})"
+        return pad(once, f"CASE WHEN {length} > {longest_unchecked} THEN {checked} ELSE {length} END")
 
     return evaluate_once(value, guarded)
 

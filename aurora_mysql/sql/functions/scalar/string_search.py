@@ -294,8 +294,9 @@ def weight_string(translator: ExpressionTranslator, node: exp.WeightString, scop
     sql = guard_padding(
         "weight_string",
         as_string(value),
-        length * _MAX_WEIGHT_BYTES,
-        lambda text: f"my_weight_string({text}, '{collation}', {length})",
+        length,
+        lambda text, n: f"my_weight_string({text}, '{collation}', {n})",
+        unit_bytes=_MAX_WEIGHT_BYTES,
     )
     return TypedSql(sql, types.BINARY)
 

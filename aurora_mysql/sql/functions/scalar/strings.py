@@ -238,7 +238,7 @@ def _pad_sql(name: str, translator: ExpressionTranslator, args: list[TypedSql]) 
     text, size, filler = as_string(value), as_integer(length), as_string(padding)
     if not duckdb_forms.may_repeat(text, size):
         return None
-    return guard_padding(name, text, size, lambda once: f"my_{name}({once}, {size}, {filler}, {WARN})")
+    return guard_padding(name, text, size, lambda once, n: f"my_{name}({once}, {n}, {filler}, {WARN})")
 
 
 for _name in ("lpad", "rpad"):
