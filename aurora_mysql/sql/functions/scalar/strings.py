@@ -114,6 +114,9 @@ def _concatenate(translator: ExpressionTranslator, operands: list[str], length_f
         return guard_packet_size("concat", size, size, _chain(" || ", parts))
 
     if _count_built_strings(translator, operands) > 1:
+        while len(operands) > _MAX_CHAIN_LENGTH:
+            starts = range(0, len(operands), _MAX_CHAIN_LENGTH)
+            operands = [_evaluate_each_once(operands[at : at + _MAX_CHAIN_LENGTH], guarded) for at in starts]
         return _evaluate_each_once(operands, guarded)
     sql = _chain(" || ", operands)
     return guarded(operands) if translator.builder.may_be_long(translator.expand_shared(sql)) else sql
@@ -165,7 +168,9 @@ def _concat_ws_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> st
 
     operands = list(map(as_string, args))
     may_be_long = translator.builder.may_be_long(translator.expand_shared(" ".join(operands)))
-    if may_be_long or len(operands) > _MAX_CHAIN_LENGTH or _count_built_strings(translator, operands):
+    if len(operands) > _MAX_CHAIN_LENGTH:  # DuckDB is slow to plan a struct with many fields
+        return guarded(operands)
+    if may_be_long or _count_built_strings(translator, operands):
         return _evaluate_each_once(operands, guarded)
     return join(operands)
 
@@ -236,7 +241,7 @@ def _pad_sql(name: str, translator: ExpressionTranslator, args: list[TypedSql]) 
     if is_plain and 0 <= translator.constant(length) <= _MAX_UNGUARDED_PADDING:
         return f"{name}({as_string(value)}, {length.value}, {text_literal(translator.constant(padding))})"
     text, size, filler = as_string(value), as_integer(length), as_string(padding)
-    if not duckdb_forms.may_repeat(text, size):
+    if all(arg.is_literal for arg in args) or not duckdb_forms.may_repeat(text, size):
         return None
     return guard_padding(name, text, size, lambda once, n: f"my_{name}({once}, {n}, {filler}, {WARN})")
 

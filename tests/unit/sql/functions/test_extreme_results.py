@@ -33,7 +33,7 @@ RESULTS = {
     "LENGTH(WEIGHT_STRING('z' COLLATE utf8mb4_bin AS CHAR(400000000)))": None,
     "HEX(WEIGHT_STRING('z' COLLATE utf8mb4_bin AS CHAR(3)))": "00007A000020000020",
     "LENGTH(CONCAT_WS(SPACE(1000000)" + ", id" * 70 + "))": None,
-    "LENGTH(CONCAT(" + ", ".join(["SPACE(1000000)"] * 68) + "))": None,
+    "LENGTH(CONCAT(SPACE(34000000), SPACE(34000000)))": None,
     "CONCAT_WS(SPACE(1), NULL, id, 2)": "1 2",
     "LENGTH(REGEXP_REPLACE(REPEAT('a', 10000), 'a', REPEAT('b', 10000)))": 3684,
     "LENGTH(REGEXP_REPLACE(REPEAT('a', 100000), '.+', REPEAT('$0', 1000), 1, 1))": 3684,
@@ -67,12 +67,12 @@ RESULTS = {
 def server(tmp_path_factory):
     with run_local_server(tmp_path_factory.mktemp("server")) as server, closing(server.connect()) as session:
         query(session, "SET sql_mode = ''")
-        query(
-            session,
-            "CREATE TABLE t (id INT PRIMARY KEY, n DECIMAL(9,2), wide DECIMAL(65,30), big DOUBLE, last DATETIME,"
-            f" seen TIMESTAMP NOT NULL DEFAULT '{ZERO}', body MEDIUMTEXT)",
-        )
-        query(session, "INSERT INTO t VALUES (1, 2.25, 1, 1.7e308, '9999-12-31 23:00:00', DEFAULT, SPACE(1500000))")
+        columns = "n DECIMAL(9,2), wide DECIMAL(65,30), big DOUBLE, last DATETIME, body MEDIUMTEXT"
+        query(session, f"CREATE TABLE t (id INT PRIMARY KEY, {columns})")
+        query(session, f"CREATE TABLE post (id INT PRIMARY KEY, n INT, seen TIMESTAMP NOT NULL DEFAULT '{ZERO}')")
+        # Only literals, because a table is not in the row store after a write that needed DuckDB.
+        query(session, f"INSERT INTO t VALUES (1, 2.25, 1, 1.7e308, '9999-12-31 23:00:00', '{' ' * 1_500_000}')")
+        query(session, "INSERT INTO post (id, n) VALUES (1, 0)")
         yield server
 
 
@@ -100,11 +100,11 @@ def test_zero_timestamp_is_the_same_in_every_zone(connect, zone, mode):
     with connect() as session:
         query(session, f"SET sql_mode = {mode}, time_zone = '{zone}'")
         for _ in range(3):  # the third execution runs in the core
-            assert query(session, "SELECT seen FROM t WHERE id = 1") == [(ZERO,)]
-            assert query(session, "SELECT id, YEAR(seen) FROM t WHERE seen < '2000-01-01'") == [("1", "0")]
-            query(session, "UPDATE t SET wide = wide + 1 WHERE seen < '2000-01-01'")
+            assert query(session, "SELECT seen FROM post WHERE id = 1") == [(ZERO,)]
+            assert query(session, "SELECT id, YEAR(seen) FROM post WHERE seen < '2000-01-01'") == [("1", "0")]
+            query(session, "UPDATE post SET n = n + 1 WHERE seen < '2000-01-01'")
             assert session.affected_rows() == 1
-        assert query(session, "SELECT seen FROM t") == [(ZERO,)]
+        assert query(session, "SELECT seen FROM post") == [(ZERO,)]
 
 
 def test_results_follow_max_allowed_packet(connect):
@@ -113,12 +113,13 @@ def test_results_follow_max_allowed_packet(connect):
             query(admin, f"SET GLOBAL max_allowed_packet = {limit_bytes}")
             with connect() as session:
                 query(admin, "SET GLOBAL max_allowed_packet = DEFAULT")
-                return evaluate(session, expression), [row[1] for row in query(session, "SHOW WARNINGS")][:1]
+                return evaluate(session, expression), sorted({row[1] for row in query(session, "SHOW WARNINGS")})
 
     assert evaluate_with(1024, "LENGTH(CAST(id AS BINARY(1024)))") == ("1024", [])
     assert evaluate_with(1024, "LENGTH(CAST(id AS BINARY(1025)))") == (None, ["1301"])
     assert evaluate_with(2 << 20, "LENGTH(CONCAT(body, body))") == (None, ["1301"])
     assert evaluate_with(2 << 20, "LENGTH(CONCAT_WS(body, 1, 2, 3))") == (None, ["1301"])
+    assert evaluate_with(2 << 20, "RPAD('a', 9007199254740993, 'b')") == (None, ["1301"])
     assert evaluate_with(128 << 20, "LENGTH(CAST(id AS BINARY(70000000)))") == ("70000000", [])
 
 
