@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
-from aurora_mysql.sql.lower_duckdb.expression import SESSION, TypedSql, evaluate_once
+from aurora_mysql.sql.lower_duckdb.expression import SESSION, WARN, TypedSql, evaluate_once
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT
 
 #: Nested string functions are checked once per this many levels, and only for strings above this many bytes.
@@ -14,6 +15,27 @@ UNCHECKED_LEVELS, _UNCHECKED_BYTES = 8, 4096
 def guard_packet_size(function: str, bound: str, size: str, result: str) -> str:
     """Return `result`, of `size` bytes, or NULL if it exceeds max_allowed_packet. `bound` estimates `size`."""
     return guard_size(bound, f"my_fits('{function}', {size}, {SESSION})", result)
+
+
+def guard_padding(
+    function: str, value: str, length: int | str, pad: Callable[[str, str], str], *, unit_bytes: int = 1
+) -> str:
+    """Return `pad(value, length)`, whose length is NULL if that many units exceed max_allowed_packet.
+
+    `length` is a number, or SQL that may be repeated. A CASE around the call would not do, because DuckDB computes
+    constants even in a branch that is not taken.
+    """
+    longest_unchecked = ORDINARY_TEXT // unit_bytes
+    if isinstance(length, int) and length <= longest_unchecked:
+        return pad(value, str(length))
+
+    def guarded(once: str) -> str:
+        # The added 0 depends on the row. For a constant, DuckDB would check one result instead of a whole vector.
+        unit = f"{unit_bytes} + CAST(least(hash({once}), 0) AS BIGINT)"
+        checked = f"my_times('{function}', {length}, {unit}, {WARN})"
+        return pad(once, f"CASE WHEN {length} > {longest_unchecked} THEN {checked} ELSE {length} END")
+
+    return evaluate_once(value, guarded)
 
 
 def guard_size(bound: str, fits: str, result: str) -> str:
