@@ -39,7 +39,7 @@ log = logging.getLogger(__name__)
 
 #: Small commits processed before yielding the GIL (a few hundred microseconds of work).
 _COMMITS_PER_YIELD = 64
-#: DuckDB's unevictable memory is measured after this many applied rows, and after each schema change.
+#: DuckDB's unevictable memory is measured after this many applied rows, a schema change or new index blocks.
 _ROWS_PER_MEMORY_CHECK = 5000
 #: DuckDB's free memory is checked before committing a larger batch.
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
@@ -108,6 +108,8 @@ class Applier:
         self._stored_crashed_ids = self.crashed.ids
         #: Id of the table being applied, to which a failure is attributed.
         self._current_table_id: int | None = None
+        #: The number of indexes of each table that the open transaction has changed.
+        self._changed_tables: dict[int, int] = {}
         self.rows_since_checkpoint = 0
         #: Estimated total number of rows at the last checkpoint.
         self.checkpointed_rows = sum(column_store.table_rows().values())
@@ -164,6 +166,7 @@ class Applier:
         con, memory = self._column_store.root, self._column_store.memory
         catalog = self.catalog
         rows = 0
+        self._changed_tables.clear()
         table_id: int | None
         try:
             if self._staged_change is None:
@@ -214,6 +217,7 @@ class Applier:
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
+            index_bytes = memory.index_bytes
             with memory.relaxed() if self._may_lack_memory(commits, large) else nullcontext():
                 con.execute(parse_cached(con, "COMMIT"))
         except Exception as error:
@@ -244,7 +248,8 @@ class Applier:
         self.rows_since_checkpoint += rows
         self.rows_applied += rows
         self.batches += 1
-        if catalog_changes or self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK:
+        has_many_rows = self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK
+        if catalog_changes or has_many_rows or memory.index_bytes > index_bytes:
             self._rows_at_memory_check = self.rows_applied
             self.unevictable_bytes = self._column_store.unevictable_bytes()
         return True
@@ -257,11 +262,16 @@ class Applier:
         """
         if self._column_store.has_open_cursors:
             return True
+        indexes = sum(self._changed_tables.values())
         if any([commit.schema is not None for commit in commits]) or _is_large_batch(large):
-            return not self._column_store.has_headroom()
-        return not self._column_store.memory.is_ample(
-            self.unevictable_bytes + sum([commit.size_bytes for commit in commits])
-        )
+            return not self._column_store.has_headroom(indexes)
+        needed_bytes = self.unevictable_bytes + sum([commit.size_bytes for commit in commits])
+        return not self._column_store.memory.is_ample(needed_bytes, indexes)
+
+    def fit_memory_limit(self) -> None:
+        """Measure the memory that DuckDB can't evict, and leave queries their share of the limit beside it."""
+        self._column_store.memory.fit_to_indexes()
+        self.unevictable_bytes = self._column_store.unevictable_bytes()
 
     @property
     def reclaimable_bytes(self) -> int:
@@ -330,6 +340,7 @@ class Applier:
         table = catalog.tables_by_id.get(table_id)
         if table is None:
             raise StorageError(f"the redo names table id {table_id}, which the catalog does not have")
+        self._changed_tables[table_id] = len(table.indexes) + (table.primary is None)
         if layout is None or layout.table is not table:
             if layout is not None:
                 layout.close()

@@ -101,6 +101,8 @@ class ApplyQueue:
         self._apply_lock = asyncio.Lock()
         #: Number of schema changes that hold or wait for `_apply_lock`.
         self._schema_changes = 0
+        #: Exists while a query has run out of memory, and is set once the applier has done what it can about that.
+        self._memory_freed: asyncio.Event | None = None
 
     def start(self) -> None:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="apply-queue")
@@ -165,6 +167,18 @@ class ApplyQueue:
         heapq.heappush(self._waiters, (lsn, next(self._ticket), future))
         self._urgent.set()
         await future
+
+    def free_memory(self) -> asyncio.Event:
+        """Start to make room after a query has run out of DuckDB's memory, and return an event that marks the end.
+
+        The applier fits the limit to the loaded indexes, and checkpoints if that would free much.
+        """
+        freed = self._memory_freed = self._memory_freed or asyncio.Event()
+        if self._task is None or self._task.done():
+            freed.set()
+        self._work.set()
+        self._urgent.set()
+        return freed
 
     async def run_schema_change(self, change: SchemaChange, commit: Callable[[], Awaitable[int]]) -> int:
         """Stage a schema change in DuckDB, log it by calling `commit`, apply it, and return its LSN.
@@ -240,7 +254,7 @@ class ApplyQueue:
         """
         began_s = time.monotonic()
         while time.monotonic() - _SHORT_READ_S < self._applier.oldest_read_start_s < began_s:
-            if self._waiters or self._schema_changes or self._has_full_batch() or self._closing:
+            if self.is_awaited or self._memory_freed is not None or self._has_full_batch() or self._closing:
                 return
             await asyncio.sleep(_POLL_INTERVAL_S)
 
@@ -267,6 +281,8 @@ class ApplyQueue:
                 async with self._apply_lock:
                     if self._batches:
                         await self._apply(self._batches.popleft())
+                    if (freed := self._memory_freed) is not None:
+                        await asyncio.get_running_loop().run_in_executor(self._thread, self._applier.fit_memory_limit)
                 if not self.pending:
                     self._work.clear()
                 elif self._waiters or self._has_full_batch():
@@ -275,8 +291,14 @@ class ApplyQueue:
                 if due and not self.file_lock.locked():
                     with suppress(CheckpointBlockedError):  # retried after a later batch
                         await self.checkpoint()
+                if freed is not None:
+                    self._memory_freed = None
+                    freed.set()
         except Exception as error:
             self._fail(error)
+        finally:
+            if self._memory_freed is not None:
+                self._memory_freed.set()
 
     def _fail(self, error: Exception) -> None:
         self._failure = error

@@ -99,7 +99,7 @@ class ColumnStore:
                 os.setpriority(os.PRIO_PROCESS, thread, niceness + _WORKERS_NICE)
         connection = self._root
         # With a cursor of its own, the limit can be raised even after the applier's transaction has failed.
-        self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes)
+        self.memory = MemoryLimit(connection.cursor(), memory_limit_bytes, self.file.size)
         name_of = filesystem.mount(connection, root, spill, (path, self.file))
         connection.execute(f"SET temp_directory = '{_escape(str(spill) if root is None else name_of(spill))}'")
         if root is not None:  # DuckDB can't see the disk behind this file system and would fill it
@@ -178,11 +178,11 @@ class ColumnStore:
         rows = self.memory.run_repeatable(lambda: self._stats_cursor.execute(sql).fetchall())
         return int(rows[0][0])
 
-    def has_headroom(self) -> bool:
-        """Return True if a COMMIT is safe within the normal memory limit. Call on the applier thread."""
+    def has_headroom(self, indexes: int) -> bool:
+        """Return True if a COMMIT that changes that many `indexes` fits the limit. Call on the applier thread."""
         sql = "SELECT sum(memory_usage_bytes + temporary_storage_bytes) FROM duckdb_memory() WHERE tag <> 'BASE_TABLE'"
         ((used_bytes,),) = self._stats_cursor.execute(parse_cached(self._stats_cursor, sql)).fetchall()
-        return self.memory.has_headroom(used_bytes, self.file.size())
+        return self.memory.has_headroom(used_bytes, indexes)
 
     def table_rows(self) -> dict[str, int]:
         """Return the estimated row counts by `Table.storage_name`."""

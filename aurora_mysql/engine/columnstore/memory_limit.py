@@ -2,6 +2,9 @@
 
 Queries and the applier share one limit, and DuckDB holds about 2,000 values at a time regardless of their size. With a
 fixed limit, one greedy query or one transaction of large rows could crash every instance, the latter at each start.
+
+DuckDB never evicts an index block that a lookup or a COMMIT has loaded, and a CHECKPOINT frees only the changed ones.
+Indexes therefore count for at most half of the limit, which grows by the rest, so that queries always have room.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 import duckdb
@@ -22,6 +25,9 @@ log = logging.getLogger(__name__)
 #: Memory reserved for queries that start during a COMMIT.
 _QUERY_RESERVE_BYTES = 512 << 20
 _RAISE_TIMEOUT_S, _RETRY_INTERVAL_S = 10.0, 0.01
+#: An index takes up to this much more in memory than in the file, since each of its nine node types has its own blocks.
+_INDEX_OVERHEAD_BYTES = 9 << 18
+_MEASURE_INDEXES = "SELECT memory_usage_bytes FROM duckdb_memory() WHERE tag = 'ART_INDEX'"
 
 _T = TypeVar("_T")
 
@@ -29,22 +35,34 @@ _T = TypeVar("_T")
 class MemoryLimit:
     """The memory limit of one database. Use only on the thread that owns `connection`."""
 
-    def __init__(self, connection: duckdb.DuckDBPyConnection, normal_bytes: int) -> None:
-        self._connection, self.normal_bytes = connection, normal_bytes
+    def __init__(
+        self, connection: duckdb.DuckDBPyConnection, normal_bytes: int, get_file_bytes: Callable[[], int] = lambda: 0
+    ) -> None:
+        self._connection, self.normal_bytes, self._get_file_bytes = connection, normal_bytes, get_file_bytes
         self._system_bytes = memory_bytes()
+        #: The memory of the indexes when the limit was last restored.
+        self.index_bytes = 0
         self._set(normal_bytes)
 
-    def is_ample(self, needed_bytes: int) -> bool:
-        """Return True if the normal limit is in effect and is several times `needed_bytes`."""
-        return 8 * needed_bytes < self.normal_bytes == self._limit_bytes
+    def is_ample(self, needed_bytes: int, indexes: int) -> bool:
+        """Return True if the normal limit is in effect, and has room for several times `needed_bytes`.
 
-    def has_headroom(self, used_bytes: int, file_bytes: int) -> bool:
-        """Return True if a COMMIT is safe within the normal limit.
+        It must also have room for the `indexes` that a COMMIT changes. A few scattered keys can load all their blocks.
+        """
+        return 8 * needed_bytes + 2 * self._estimate_indexes(indexes) < self.normal_bytes == self._limit_bytes
+
+    def has_headroom(self, used_bytes: int, indexes: int) -> bool:
+        """Return True if a COMMIT that changes that many `indexes` is safe within the normal limit.
 
         `used_bytes` is the data outside the file, in memory or spilled. A COMMIT may copy that data, load the file's
         indexes, and compete with a new query.
         """
-        return 2 * used_bytes + file_bytes + _QUERY_RESERVE_BYTES < self.normal_bytes == self._limit_bytes
+        needed_bytes = 2 * used_bytes + self._estimate_indexes(indexes) + _QUERY_RESERVE_BYTES
+        return needed_bytes < self.normal_bytes == self._limit_bytes
+
+    def _estimate_indexes(self, count: int) -> int:
+        """Return the most memory that `count` indexes can take. DuckDB doesn't report their share of the file."""
+        return self._get_file_bytes() + count * _INDEX_OVERHEAD_BYTES
 
     def try_raise_for(self, error: Exception) -> bool:
         """Double the limit and return True if `error` is a lack of memory. The end of :meth:`relaxed` resets it."""
@@ -57,11 +75,17 @@ class MemoryLimit:
     @contextmanager
     def relaxed(self) -> Iterator[None]:
         """Raise the limit for a COMMIT or CHECKPOINT, where running out of memory would leave DuckDB unusable."""
-        self._raise(max(self._limit_bytes, self._system_bytes // 2))
+        relaxed_bytes = min(self._system_bytes // 2 + self._get_file_bytes(), self._system_bytes)
+        self._raise(max(self._limit_bytes, relaxed_bytes))
         try:
             yield
         finally:
             self._restore()
+
+    def fit_to_indexes(self) -> None:
+        """Adjust the limit to the index blocks that lookups have loaded since the last :meth:`relaxed`."""
+        with self.relaxed():
+            pass
 
     def run_repeatable(self, work: Callable[[], _T]) -> _T:
         """Run `work`, and repeat it with a raised limit if queries have left no memory even for its small result."""
@@ -83,8 +107,12 @@ class MemoryLimit:
                 time.sleep(_RETRY_INTERVAL_S)
 
     def _restore(self) -> None:
-        """Restore the normal limit, or else set one just above current use so that an oversized query fails."""
-        target_bytes = self.normal_bytes
+        """Restore the limit for queries, or else set one just above current use so that an oversized query fails."""
+        with suppress(duckdb.OutOfMemoryException):  # such a query has left no room, so the last measurement stands
+            ((self.index_bytes,),) = self._connection.execute(
+                parse_cached(self._connection, _MEASURE_INDEXES)
+            ).fetchall()
+        target_bytes = max(self.normal_bytes, min(self.index_bytes + self.normal_bytes // 2, self._system_bytes // 2))
         while target_bytes < self._limit_bytes:
             try:
                 self._set(target_bytes)

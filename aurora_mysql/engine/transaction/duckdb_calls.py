@@ -21,7 +21,23 @@ _LATER = re.compile(r"does not exist|not found in FROM clause|does not have a co
 
 
 async def with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T]) -> _T:
-    """Run :func:`call_duckdb` with a cursor that sees DuckDB's newest state."""
+    """Run :func:`call_duckdb` with a cursor that sees DuckDB's newest state.
+
+    If DuckDB runs out of memory, `work` is repeated once the applier has made room, and again for as long as it loads
+    more index blocks. Then it fails with error 1041.
+    """
+    memory, index_bytes = tx.engine.column_store.memory, -1
+    while True:
+        try:
+            return await _call_with_cursor(tx, work)
+        except duckdb.OutOfMemoryException:
+            await tx.engine.apply_queue.free_memory().wait()
+            if memory.index_bytes <= index_bytes:
+                raise mysql_error(1041) from None
+            index_bytes = memory.index_bytes
+
+
+async def _call_with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T]) -> _T:
     engine = tx.engine
     cursor = engine.column_store.borrow()
     try:
@@ -56,6 +72,8 @@ async def call_duckdb(
                 raise mysql_error(1412) from None
         if isinstance(error, duckdb.InterruptException):
             raise mysql_error(1317) from None
+        if isinstance(error, duckdb.OutOfMemoryException):
+            engine.apply_queue.free_memory()
         raise
     finally:
         ctx.on_kill.remove(call.interrupt)

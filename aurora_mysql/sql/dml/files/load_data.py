@@ -7,6 +7,7 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any
 
+import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
@@ -28,6 +29,7 @@ from aurora_mysql.sql.dml.files.s3.requests import S3Requests
 from aurora_mysql.sql.dml.files.s3.source import S3_KINDS, find_files
 from aurora_mysql.sql.dml.files.secure_file_priv import resolve_input_file
 from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -276,6 +278,10 @@ class _Loader:
         before, self.ctx.statement_time = self.ctx.statement_time, self.began
         try:
             return await self._consume(data)
+        except duckdb.Error as error:
+            if not self.load.local:
+                raise
+            raise map_duckdb_error(error) from None  # the executor has returned, so it can't translate the error
         finally:
             self.ctx.statement_time = before
 
