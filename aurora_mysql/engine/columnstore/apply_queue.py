@@ -101,7 +101,7 @@ class ApplyQueue:
         self._apply_lock = asyncio.Lock()
         #: Number of schema changes that hold or wait for `_apply_lock`.
         self._schema_changes = 0
-        #: Exists while a query has run out of memory, and is set once the applier has done what it can about that.
+        #: The event of the calls of :meth:`free_memory` that the applier has not begun to serve.
         self._memory_freed: asyncio.Event | None = None
 
     def start(self) -> None:
@@ -169,7 +169,7 @@ class ApplyQueue:
         await future
 
     def free_memory(self) -> asyncio.Event:
-        """Start to make room after a query has run out of DuckDB's memory, and return an event that marks the end.
+        """Start to make room in DuckDB's memory for a query that lacks it, and return an event that marks the end.
 
         The applier fits the limit to the loaded indexes, and checkpoints if that would free much.
         """
@@ -271,6 +271,7 @@ class ApplyQueue:
         self._fail_waiters(StorageError("the instance is shutting down"))
 
     async def _run(self) -> None:
+        freed: asyncio.Event | None = None
         try:
             while not self._closing:
                 await self._work.wait()
@@ -281,9 +282,10 @@ class ApplyQueue:
                 async with self._apply_lock:
                     if self._batches:
                         await self._apply(self._batches.popleft())
-                    if (freed := self._memory_freed) is not None:
+                    freed, self._memory_freed = self._memory_freed, None
+                    if freed is not None:
                         await asyncio.get_running_loop().run_in_executor(self._thread, self._applier.fit_memory_limit)
-                if not self.pending:
+                if not self.pending and self._memory_freed is None:
                     self._work.clear()
                 elif self._waiters or self._has_full_batch():
                     self._urgent.set()
@@ -292,13 +294,12 @@ class ApplyQueue:
                     with suppress(CheckpointBlockedError):  # retried after a later batch
                         await self.checkpoint()
                 if freed is not None:
-                    self._memory_freed = None
                     freed.set()
         except Exception as error:
             self._fail(error)
         finally:
-            if self._memory_freed is not None:
-                self._memory_freed.set()
+            for event in filter(None, (freed, self._memory_freed)):
+                event.set()
 
     def _fail(self, error: Exception) -> None:
         self._failure = error

@@ -42,6 +42,8 @@ class MemoryLimit:
         self._system_bytes = memory_bytes()
         #: The memory of the indexes when the limit was last restored.
         self.index_bytes = 0
+        #: What running schema changes need on top of the limit. The event loop sets it, for the next restoration.
+        self.reserved_bytes = 0
         self._set(normal_bytes)
 
     def is_ample(self, needed_bytes: int, indexes: int) -> bool:
@@ -112,7 +114,8 @@ class MemoryLimit:
             ((self.index_bytes,),) = self._connection.execute(
                 parse_cached(self._connection, _MEASURE_INDEXES)
             ).fetchall()
-        target_bytes = max(self.normal_bytes, min(self.index_bytes + self.normal_bytes // 2, self._system_bytes // 2))
+        wanted_bytes = max(self.normal_bytes, self.index_bytes + self.normal_bytes // 2) + self.reserved_bytes
+        target_bytes = max(self.normal_bytes, min(wanted_bytes, self._system_bytes // 2))
         while target_bytes < self._limit_bytes:
             try:
                 self._set(target_bytes)

@@ -27,15 +27,22 @@ _SHORT_LENGTH = 255
 
 def measure_largest_row(cursor: duckdb.DuckDBPyConnection, table: Table) -> int:
     """Return an upper bound of the bytes that the long strings of one row take."""
+    return measure_long_strings(cursor, table)[0]
+
+
+def measure_long_strings(cursor: duckdb.DuckDBPyConnection, table: Table) -> tuple[int, int]:
+    """Return :func:`measure_largest_row`, and the bytes of the long strings of all rows."""
     sizes = [
-        f"coalesce(max({function}({quote(column.name)})), 0)"
+        f"{function}({quote(column.name)})"
         for column in table.columns
         if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
         and not 0 < (column.type.length or 0) <= _SHORT_LENGTH
     ]
     if not sizes:
-        return 0
-    return int(sum(cursor.execute(f"SELECT {', '.join(sizes)} FROM vol.main.{table.physical_name}").fetchall()[0]))
+        return 0, 0
+    largest, total = (" + ".join(f"coalesce({name}({size}), 0)" for size in sizes) for name in ("max", "sum"))
+    (row,) = cursor.execute(f"SELECT {largest}, {total} FROM vol.main.{table.physical_name}").fetchall()
+    return int(row[0]), int(row[1])
 
 
 def estimate_text_bytes(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int) -> int:

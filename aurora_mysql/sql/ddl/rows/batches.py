@@ -21,12 +21,14 @@ from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, ope
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.layout import select_column
-from aurora_mysql.engine.rowstore.load_order import measure_largest_row
+from aurora_mysql.engine.rowstore.load_order import measure_long_strings
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.ddl.plan import DdlRun
+from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
 
 _T = TypeVar("_T")
@@ -35,6 +37,9 @@ _T = TypeVar("_T")
 BATCH_ROWS, BATCH_BYTES = 20_000, 16 << 20
 #: The row store applies a smaller commit at once, if it is not columnar.
 _MIN_COLUMNAR_ROWS = 500
+#: Each of DuckDB's threads holds this many values of a scanned column, whatever their size: two vectors.
+_SCANNED_ROWS = 4096
+_OUT_OF_MEMORY = 1041
 _DAY_US = 86_400_000_000
 _EPOCH = dt.datetime(1970, 1, 1)
 _REGISTERED = "aurora_altered_rows"
@@ -127,7 +132,8 @@ def register(cursor: duckdb.DuckDBPyConnection, table: Table, batch: pa.Table) -
 class TableScan:
     """Reads a table in batches, as it was at `lsn`."""
 
-    def __init__(self, run: DdlRun, table: Table, snapshot: Snapshot, *, is_ordered: bool) -> None:
+    def __init__(self, run: DdlRun, table: Table, snapshot: Snapshot, row_bytes: int, *, is_ordered: bool) -> None:
+        self._fetch_rows = min(BATCH_BYTES // (1 + row_bytes) + 1, BATCH_ROWS)
         self._run, self._table, self._snapshot, self._is_ordered = run, table, snapshot, is_ordered
         self.lsn = snapshot.base_lsn
         self._readers = ExitStack()
@@ -140,11 +146,10 @@ class TableScan:
     def _read(self, cursor: duckdb.DuckDBPyConnection) -> pa.Table | None:
         table, parts, rows, size_bytes = self._table, [], 0, 0
         if self._reader is None:
-            fetch_rows = min(BATCH_BYTES // (1 + measure_largest_row(cursor, table)) + 1, BATCH_ROWS)
             sql = f"SELECT {', '.join(map(select_column, table.columns))} FROM vol.main.{table.physical_name} t"
             if self._is_ordered:
                 sql += f" ORDER BY {', '.join('t.' + quote(key_column_name(table, c)) for c in table.key_columns)}"
-            self._reader = iter(self._readers.enter_context(cursor.sql(sql).to_arrow_reader(fetch_rows)))
+            self._reader = iter(self._readers.enter_context(cursor.sql(sql).to_arrow_reader(self._fetch_rows)))
         try:
             while rows < BATCH_ROWS and size_bytes < BATCH_BYTES and (part := next(self._reader, None)) is not None:
                 parts.append(part)
@@ -166,15 +171,50 @@ class TableScan:
 @asynccontextmanager
 async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIterator[TableScan]:
     """Yield a scan that sees all visible commits, in key order if `is_ordered`."""
-    engine = run.engine
+    engine, options = run.engine, run.engine.options
     await engine.apply_queue.wait(engine.visible_lsn)
-    begin = partial(open_snapshot, engine.column_store, 0, (), engine.catalog)
-    snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, engine.column_store))
-    scan = TableScan(run, table, snapshot, is_ordered=is_ordered)
+    row_bytes, total_bytes = await _measure_strings(run, table)
+    # DuckDB rounds its buffers up to a power of two, and a sort holds its own copy of the scanned values.
+    scan_bytes = min(_SCANNED_ROWS * options.duckdb_threads * row_bytes, total_bytes) * (4 if is_ordered else 2)
+    is_wide_table = _SCANNED_ROWS * row_bytes > options.memory_limit_bytes // 8
+    async with _reserving_memory(run, scan_bytes if is_wide_table else 0):
+        await engine.apply_queue.wait(engine.visible_lsn)
+        begin = partial(open_snapshot, engine.column_store, 0, (), engine.catalog)
+        snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, engine.column_store))
+        scan = TableScan(run, table, snapshot, row_bytes, is_ordered=is_ordered)
+        try:
+            yield scan
+        finally:
+            if snapshot.cursor in engine.abandoned_queries:
+                engine.abandoned_queries.run_when_idle(snapshot.cursor, scan.close)
+            else:
+                await asyncio.shield(asyncio.get_running_loop().run_in_executor(engine.executor, scan.close))
+
+
+async def _measure_strings(run: DdlRun, table: Table) -> tuple[int, int]:
+    """Run :func:`measure_long_strings`, which is a scan itself, with as much of the machine's memory as it needs."""
+    extra_bytes = 0
+    while True:
+        try:
+            async with _reserving_memory(run, extra_bytes):
+                return await run_on_column_store(run, lambda cursor: measure_long_strings(cursor, table))
+        except MySQLError as error:
+            if error.errno != _OUT_OF_MEMORY or extra_bytes > memory_bytes() // 2:
+                raise
+        extra_bytes = 2 * extra_bytes + run.engine.options.memory_limit_bytes
+
+
+@asynccontextmanager
+async def _reserving_memory(run: DdlRun, size_bytes: int) -> AsyncIterator[None]:
+    """Raise DuckDB's memory limit by `size_bytes` for the duration of the block."""
+    if not size_bytes:
+        yield
+        return
+    memory, queue = run.engine.column_store.memory, run.engine.apply_queue
+    memory.reserved_bytes += size_bytes
     try:
-        yield scan
+        await queue.free_memory().wait()
+        yield
     finally:
-        if snapshot.cursor in engine.abandoned_queries:
-            engine.abandoned_queries.run_when_idle(snapshot.cursor, scan.close)
-        else:
-            await asyncio.shield(asyncio.get_running_loop().run_in_executor(engine.executor, scan.close))
+        memory.reserved_bytes -= size_bytes
+        queue.free_memory()
