@@ -7,7 +7,7 @@ _Mode: TypeAlias = Literal["IS", "IX", "KS", "S", "U", "X"]
 #: The id of an owner of locks, and that of its session.
 _Owner: TypeAlias = tuple[int, int]
 #: A point in a transaction's write set, and in the list of its locks.
-_Mark: TypeAlias = tuple[int, int]
+_Mark: TypeAlias = tuple[object, int]
 #: A normalized key, the committed row, the new or the deleted row, and whether it is deleted.
 _Change: TypeAlias = tuple[_Row, _Row | None, _Row, bool]
 #: The new rows, their old values as in `RowsBefore.upserts`, the deleted rows, and `TableChange.transactions`.
@@ -192,6 +192,7 @@ class Core:
         """Make a table readable or unreadable. A readable table must have every visible commit."""
     def set_deadline(self, monotonic_s: float) -> None:
         """Decline all statements after this time."""
+    def limit_uncommitted_rows(self, limit_bytes: int) -> None: ...
     def set_table_locks(self, has_table_locks: bool) -> None: ...
     def set_recent_until(self, monotonic_s: float) -> None:
         """Until this time, let routed reads run whose sessions accept old data."""
@@ -271,6 +272,8 @@ class Transaction:
     view_lsn: int
     has_writes: bool
     rows_written: int
+    #: The approximate memory of the uncommitted rows, and of the input that a statement has collected.
+    size_bytes: int
 
     def __init__(self, core: Core, session: int, isolation: str, is_read_only: bool, is_autocommit: bool) -> None: ...
     def describe(self) -> tuple[int, str, bool, bool, float]:
@@ -284,7 +287,13 @@ class Transaction:
     def list_written_tables(self) -> list[int]:
         """Return the tables in the order of their first writes, including those whose changes were undone."""
     def open_writes(self, table: int, key_kinds: Sequence[str]) -> TableWrites: ...
-    def mark(self) -> _Mark: ...
+    def add_input_bytes(self, size_bytes: int) -> None: ...
+    def give_size_priority(self) -> None:
+        """Have the limit on uncommitted rows refuse this transaction only if it exceeds the limit alone."""
+    def find_exceeded_limit(self) -> int | None:
+        """Return the limit on uncommitted rows in bytes, if it forbids this transaction to grow."""
+    def mark(self) -> _Mark:
+        """Return a point for `roll_back`. Replaced images are kept only while a mark that needs them exists."""
     def roll_back(self, mark: _Mark) -> tuple[bool, list[tuple[int, _Row]]]:
         """Undo a slice of the changes after `mark`. Return whether all are undone, and the inserted rows that went."""
     def add_savepoint(self, name: str) -> None: ...
@@ -318,7 +327,7 @@ class TableWrites:
         """Return rows in the order of their first writes, each with whether it is deleted."""
     def list_net_changes(self, start: int, count: int) -> _NetChanges | None: ...
     def list_batches(self) -> list[Any]: ...
-    def add_batch(self, batch: object, row_count: int) -> None: ...
+    def add_batch(self, batch: object, row_count: int, size_bytes: int) -> None: ...
     def expand_batch(self, changes: Sequence[_Change], rest: tuple[object, int] | None) -> None:
         """Replace the first batch with `changes`, and with a batch of its other rows and their number."""
 

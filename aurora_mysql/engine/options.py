@@ -19,6 +19,7 @@ class EngineOptions:
         long_queries: a statement known to be slow waits while this many long calls run.
         row_store_bytes: memory for the row store's page cache and memtables (`innodb_buffer_pool_size`).
         plan_cache_bytes: size of the caches of plans and statement texts.
+        uncommitted_rows_bytes: memory for the rows of all open transactions; 0 derives it from the machine's memory.
         cache_file_bytes: size limit of the row store's file; 0 keeps the file in memory.
         disk_cache_bytes: size limit of the DuckDB file's blocks and the row store's file together; 0 for none.
         dirty_rows_limit: unapplied rows above which commits wait. They are throttled from half of this.
@@ -45,6 +46,7 @@ class EngineOptions:
     cache_file_bytes: int = 1 << 40
     disk_cache_bytes: int = 0
     plan_cache_bytes: int = 64 << 20
+    uncommitted_rows_bytes: int = 0
     dirty_rows_limit: int = 400_000
     apply_interval_s: float = 1.0
     apply_soon_rows: int = 2_000

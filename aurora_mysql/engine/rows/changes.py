@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
 
 #: The largest number of rows in one change.
@@ -33,6 +33,13 @@ def deletion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
     keys, width = TableKeys(table), len(table.columns)
     parts = (rows[start : start + CHANGE_ROWS] for start in range(0, len(rows), CHANGE_ROWS))
     return [build_change(keys, Rows(()), None, Rows(row[:width] for row in part)) for part in parts]
+
+
+def measure_columns(change: TableChange) -> int:
+    """Return the memory of a bulk change's Arrow columns, with its before-images."""
+    before = () if change.before is None else (change.before.upserts, change.before.deletes)
+    parts = (change.upserts, change.deletes, *before)
+    return sum([part.table.nbytes for part in parts if isinstance(part, ColumnRows | ColumnsBefore)])
 
 
 def split_change(change: TableChange, count: int) -> tuple[TableChange, TableChange]:

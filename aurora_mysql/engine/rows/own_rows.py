@@ -13,7 +13,8 @@ from typing import Any
 
 from aurora_mysql.core import _native
 from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.engine.rows.changes import CHANGE_ROWS, build_change, split_change
+from aurora_mysql.engine.rows.changes import CHANGE_ROWS, build_change, measure_columns, split_change
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
 
 #: The event loop converts this many rows between Python and the core before it serves other sessions.
@@ -22,13 +23,21 @@ SLICE_ROWS = 1000
 _MAX_INLINE_ROWS = 2000
 
 
+def check_size_limit(transaction: _native.Transaction) -> None:
+    """Raise 3170 if the limit on all uncommitted rows forbids `transaction` to grow. Any thread may call this."""
+    if (limit_bytes := transaction.find_exceeded_limit()) is not None:
+        advice = f"The transaction has {transaction.size_bytes >> 20} MiB. Write fewer rows in each transaction."
+        raise mysql_error(3170, limit_bytes, "uncommitted_rows_bytes", advice)
+
+
 class OwnRows:
     """Belongs to the event loop. Keys and searched values are normalized."""
 
-    __slots__ = ("keys", "native")
+    __slots__ = ("_transaction", "keys", "native")
 
     def __init__(self, transaction: _native.Transaction, keys: TableKeys) -> None:
         self.native, self.keys = transaction.open_writes(keys.table.id, keys.number_kinds), keys
+        self._transaction = transaction
 
     def __len__(self) -> int:
         return self.native.row_count
@@ -88,9 +97,14 @@ class OwnRows:
         return self.native.list_batches()
 
     def add_batch(self, change: TableChange) -> None:
-        """Add a bulk change of keys that are in no other. The table must have no changes of single rows."""
+        """Add a bulk change of keys that are in no other. The table must have no changes of single rows.
+
+        Raises:
+            MySQLError: 3170. The caller must undo the statement.
+        """
         if count := len(change.upserts) + len(change.deletes):
-            self.native.add_batch(change, count)
+            self.native.add_batch(change, count, measure_columns(change))
+            check_size_limit(self._transaction)
 
     def expand(self) -> None:
         """Make all rows of the batches findable by key, without letting other sessions run."""
@@ -98,7 +112,9 @@ class OwnRows:
             self._expand_slice()
 
     async def expand_in_slices(self) -> None:
+        """Run :meth:`expand`, and let other sessions run meanwhile. Raises 3170, since rows are larger than columns."""
         while self.native.batch_row_count:
+            check_size_limit(self._transaction)
             self._expand_slice()
             await asyncio.sleep(0)
 

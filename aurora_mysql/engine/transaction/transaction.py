@@ -18,8 +18,9 @@ from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
 
-#: A point in a transaction: in its write set, and in the list of its locks.
-Mark = tuple[int, int]
+#: A point in a transaction: in its write set, and in the list of its locks. While it exists, the write set keeps the
+#: images that a rollback to it needs.
+Mark = tuple[object, int]
 
 
 class Transaction:

@@ -88,6 +88,7 @@ class Applier:
         if self._is_prepared_already(parts[0]):
             parts[0].steps.clear()
         tx = self._tx = self._tx or self._engine.begin(self._ctx, isolation="READ-COMMITTED")
+        tx.handle.give_size_priority()  # an error stops replication, so local clients must not cause one
         self._ctx.origin_server_id = parts[0].server_id
         await self._prefetch(tx, parts)
         for number, part in enumerate(parts):

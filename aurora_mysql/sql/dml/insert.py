@@ -14,6 +14,7 @@ from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
@@ -285,7 +286,7 @@ class InsertPlan:
         if isinstance(result.rows, Sequence):
             rows = result.rows
         else:
-            rows = [row async for batch in result.rows for row in batch]
+            rows = await collect_rows(inserter.tx, result.rows)
         for start in range(0, len(rows), BATCH_ROWS):
             await inserter.insert_rows(convert_rows(rows[start : start + BATCH_ROWS], adapt))
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
+from typing import Any
 
 import duckdb
 
@@ -20,9 +21,10 @@ from aurora_mysql.engine.transaction.locking import (
     lock_keys,
     try_lock_whole_table,
 )
-from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns, run_query
+from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns, query_stream
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
+from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
@@ -69,7 +71,7 @@ async def find_and_lock_rows(
         try:
             relations = await load_system_tables(query.relations, ctx, services)
             columnar = as_columns and not query.stored_calls and await _is_large_table(query.targets[0].table, tx)
-            read = query_columns if columnar else run_query
+            read = query_columns if columnar else _query_rows
             find = partial(read, tx, query.sql, tables=query.tables, latest=True, relations=relations)
             result: QueryResult | ColumnRows = await calls.run_until_resolved(params, find)
         except duckdb.InterruptException:
@@ -100,6 +102,20 @@ async def find_and_lock_rows(
         if stable:
             return list(rows)
     raise mysql_error(1205)
+
+
+async def _query_rows(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[Any],
+    *,
+    tables: Sequence[Table],
+    latest: bool,
+    relations: Mapping[str, Any] | None,
+) -> QueryResult:
+    """Return a query's rows within the limit on uncommitted rows, since a join can find more than its tables have."""
+    stream = await query_stream(tx, sql, params, tables=tables, latest=latest, relations=relations)
+    return QueryResult(stream.names, stream.types, await collect_rows(tx, stream))
 
 
 async def _is_large_table(table: Table, tx: Transaction) -> bool:

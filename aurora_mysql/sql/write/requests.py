@@ -10,6 +10,7 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rows.own_rows import check_size_limit
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import check_writer, expand_other_writers, wait_for_lock
 from aurora_mysql.engine.transaction.read_view import sees_newest
@@ -131,6 +132,9 @@ class RowWriter:
 
     async def _on_pause(self, _: TableWriter) -> None:
         await self._time_slice.yield_now()
+
+    async def _on_check_size(self, _: TableWriter) -> None:
+        check_size_limit(self.tx.handle)
 
     async def _on_expand_others(self, writer: TableWriter, table_id: int) -> None:
         await expand_other_writers(self.tx, writer.related[table_id])

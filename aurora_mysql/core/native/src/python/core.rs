@@ -71,6 +71,10 @@ impl Core {
         self.0.announce();
     }
 
+    fn limit_uncommitted_rows(&self, limit_bytes: usize) {
+        self.0.shared.uncommitted_limit_bytes.store(limit_bytes, Relaxed);
+    }
+
     fn set_table_locks(&self, has_table_locks: bool) {
         self.0.has_table_locks.store(has_table_locks, SeqCst);
         self.0.announce();

@@ -2,6 +2,7 @@
 //!
 //! Python objects are built only after the transaction's mutex is released, because that can run any Python code.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
@@ -15,10 +16,20 @@ use super::write_set::TableWrites;
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::locks::Owner;
 use crate::session;
-use crate::transaction::{self, Handle, Isolation, Mark, Options, SLICE};
+use crate::transaction::{self, Handle, Isolation, Options, SLICE, size_limit, undo_log};
 use crate::value::Values;
 
 type TableRow<'py> = (TableId, Bound<'py, PyTuple>);
+
+/// Keeps the images that a rollback to it needs, until Python drops it.
+#[pyclass(frozen)]
+struct WriteMark(undo_log::WriteMark);
+
+type Mark = (WriteMark, usize);
+
+fn wrap_mark((writes, locks): transaction::Mark) -> Mark {
+    (WriteMark(writes), locks)
+}
 
 pub fn parse_isolation(label: &str) -> PyResult<Isolation> {
     let level = Isolation::ALL.into_iter().find(|level| level.label() == label);
@@ -127,6 +138,25 @@ impl Transaction {
         self.lock().writes.count_rows()
     }
 
+    #[getter]
+    fn size_bytes(&self) -> usize {
+        self.lock().measure_bytes()
+    }
+
+    fn add_input_bytes(&self, size_bytes: isize) {
+        let size = &mut self.lock().size;
+        size.input_bytes = size.input_bytes.saturating_add_signed(size_bytes);
+    }
+
+    fn give_size_priority(&self) {
+        self.lock().size.has_priority = true;
+    }
+
+    fn find_exceeded_limit(&self) -> Option<usize> {
+        let shared = &self.core.shared;
+        size_limit::exceeds_limit(shared, &self.handle).then(|| shared.uncommitted_limit_bytes.load(Relaxed))
+    }
+
     fn list_written_tables(&self) -> Vec<TableId> {
         self.lock().writes.list_tables().map(|(table, _)| table).collect()
     }
@@ -137,12 +167,12 @@ impl Transaction {
     }
 
     fn mark(&self) -> Mark {
-        self.lock().mark(&self.core.shared)
+        wrap_mark(self.lock().mark(&self.core.shared))
     }
 
-    fn roll_back<'py>(&self, py: Python<'py>, mark: Mark) -> PyResult<(bool, Vec<TableRow<'py>>)> {
+    fn roll_back<'py>(&self, py: Python<'py>, mark: (PyRef<WriteMark>, usize)) -> PyResult<(bool, Vec<TableRow<'py>>)> {
         let mut removed = Vec::new();
-        let is_done = self.lock().writes.roll_back(mark.0, SLICE, |table, row| removed.push((table, row)));
+        let is_done = self.lock().writes.roll_back(mark.0.0.position(), SLICE, |table, row| removed.push((table, row)));
         let rows = removed.iter().map(|(table, row)| Ok((*table, to_tuple(py, Values(row))?)));
         Ok((is_done, rows.collect::<PyResult<_>>()?))
     }
@@ -155,7 +185,8 @@ impl Transaction {
         let savepoints = &self.lock().savepoints;
         let position = savepoints.iter().rposition(|savepoint| savepoint.name == name)?;
         let at_start = if savepoints[position].is_at_start { &savepoints[..=position] } else { &[] };
-        Some((position, savepoints[position].mark, at_start.iter().map(|savepoint| savepoint.name.clone()).collect()))
+        let names = at_start.iter().map(|savepoint| savepoint.name.clone()).collect();
+        Some((position, wrap_mark(savepoints[position].mark.clone()), names))
     }
 
     fn keep_savepoints(&self, count: usize) {

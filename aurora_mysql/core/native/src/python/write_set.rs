@@ -154,10 +154,10 @@ impl TableWrites {
         batches.iter().map(|batch| untag(py, batch)).collect()
     }
 
-    fn add_batch(&self, batch: Py<PyAny>, row_count: usize) -> PyResult<()> {
+    fn add_batch(&self, batch: Py<PyAny>, row_count: usize, size_bytes: usize) -> PyResult<()> {
         let mut transaction = self.handle.lock().unwrap();
         transaction.uses_counters = true;
-        let is_added = transaction.writes.add_batch(self.table, Arc::new(batch), row_count);
+        let is_added = transaction.writes.add_batch(self.table, Arc::new(batch), row_count, size_bytes);
         is_added.then_some(()).ok_or_else(|| PyRuntimeError::new_err("the table has changes of single rows"))
     }
 

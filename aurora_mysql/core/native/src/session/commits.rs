@@ -52,7 +52,7 @@ impl Group {
         self.sessions.push(id);
         self.queued_s += runner.started.elapsed().as_secs_f64();
         self.rows += transaction.writes.count_rows();
-        self.size_bytes += transaction.writes.written_bytes;
+        self.size_bytes += transaction.writes.measure_bytes();
     }
 }
 

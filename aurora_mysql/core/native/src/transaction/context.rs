@@ -7,6 +7,8 @@ use std::sync::{Arc, MutexGuard};
 
 use super::key_changes::Fate;
 use super::shared::{Shared, State};
+use super::size_limit::exceeds_limit;
+use super::undo_log::WriteMark;
 use super::write_set::RowChange;
 use super::{Handle, Isolation, Options, Transaction};
 use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
@@ -21,7 +23,7 @@ use crate::locks::{LockManager, Owner, Waiter, Waker};
 #[derive(Default)]
 pub struct StatementLog {
     /// The marks in the write set and in the list of locks, from when the statement first locked a table.
-    earlier_writes: Option<usize>,
+    earlier_writes: Option<WriteMark>,
     earlier_locks: Option<usize>,
     generated_ids: Vec<(TableId, Range<u64>)>,
     /// The ids of an attempt that had to wait for a lock. The next attempt gets the same ones.
@@ -38,8 +40,8 @@ impl Transaction {
     /// Undoes the running statement's changes, but keeps its locks and ids for another attempt.
     pub fn undo_changes(&mut self) {
         let log = &mut self.statement;
-        if let Some(mark) = log.earlier_writes {
-            self.writes.roll_back(mark, usize::MAX, |_, _| {});
+        if let Some(mark) = &log.earlier_writes {
+            self.writes.roll_back(mark.position(), usize::MAX, |_, _| {});
         }
         log.generated_ids.drain(..).rev().for_each(|ids| log.kept_ids.push_front(ids));
     }
@@ -185,7 +187,7 @@ impl<'a> Context<'a> {
             require(may_write && state.locks.is_free(&Name::global(), Mode::IntentExclusive), Declined::InstanceState)?;
             require(intention == Mode::IntentShared || !self.options.is_read_only, Declined::SessionState)?;
             let Transaction { statement, writes, .. } = &mut *transaction;
-            statement.earlier_writes.get_or_insert(writes.mark());
+            statement.earlier_writes.get_or_insert_with(|| writes.hold_mark());
             statement.earlier_locks.get_or_insert(state.locks.mark(self.owner.id));
         }
         let name = Name::of_table(Kind::Table, table);
@@ -310,6 +312,11 @@ impl<'a> Context<'a> {
         let blocked = blocked.flatten();
         require(blocked.is_some() || transaction.writes.write(table, key, change.clone()), Declined::BulkRows)?;
         Ok(blocked)
+    }
+
+    /// Returns whether the limit on uncommitted rows forbids another write.
+    pub fn exceeds_size_limit(&self) -> bool {
+        exceeds_limit(self.shared, self.handle)
     }
 
     /// Reserves `count` consecutive values of the table's counter and returns the first, unless Python must do that.

@@ -11,6 +11,8 @@ pub mod key_changes;
 #[cfg(test)]
 mod model_test;
 pub mod shared;
+pub mod size_limit;
+pub mod undo_log;
 pub mod write_set;
 
 use std::collections::BTreeSet;
@@ -24,6 +26,8 @@ use crate::locks::Owner;
 use crate::locks::gaps::{KeyRange, find_new_entry};
 use context::StatementLog;
 use shared::{Shared, State, View};
+use size_limit::Size;
+use undo_log::WriteMark;
 use write_set::WriteSet;
 
 /// A thread locks a transaction after its session and before the latch, and never two transactions at a time.
@@ -66,7 +70,7 @@ pub struct Options {
 }
 
 /// A point in the write set, and in the list of the transaction's locks.
-pub type Mark = (usize, usize);
+pub type Mark = (WriteMark, usize);
 
 pub struct Savepoint {
     pub name: String,
@@ -86,6 +90,7 @@ pub struct Transaction {
     /// The transaction may have advanced an AUTO_INCREMENT counter, which even a rollback must log.
     pub uses_counters: bool,
     pub writes: WriteSet,
+    pub size: Size,
     /// The tables whose definitions the transaction relies on. On the writer it has their metadata locks.
     pub tables: BTreeSet<TableId>,
     pub view_lsn: Option<Lsn>,
@@ -105,6 +110,7 @@ impl Transaction {
             is_new: true,
             uses_counters: false,
             writes,
+            size: Size::default(),
             tables,
             view_lsn: None,
             savepoints,
@@ -133,15 +139,16 @@ impl Transaction {
         })
     }
 
-    pub fn mark(&self, shared: &Shared) -> Mark {
-        (self.writes.mark(), shared.latch().locks.mark(self.owner.id))
+    pub fn mark(&mut self, shared: &Shared) -> Mark {
+        (self.writes.hold_mark(), shared.latch().locks.mark(self.owner.id))
     }
 
     /// Sets a savepoint, and removes an older one of that name.
     pub fn add_savepoint(&mut self, shared: &Shared, name: String) {
         self.savepoints.retain(|savepoint| savepoint.name != name);
         let is_at_start = self.tables.is_empty() && self.writes.is_empty() && self.view_lsn.is_none();
-        self.savepoints.push(Savepoint { name, mark: self.mark(shared), is_at_start });
+        let mark = self.mark(shared);
+        self.savepoints.push(Savepoint { name, mark, is_at_start });
     }
 
     /// Returns whether the core can commit or roll back the transaction.
@@ -149,9 +156,9 @@ impl Transaction {
         let needs_python = |(table, writes): (TableId, &write_set::TableWrites)| {
             table >= TableId::FIRST_TEMPORARY || writes.count_batch_rows() > 0
         };
-        self.writes.mark() <= SLICE
+        self.writes.count_undo_entries() <= SLICE
             && self.writes.count_rows() <= MAX_ENDED_ROWS
-            && self.writes.written_bytes <= MAX_ENDED_BYTES
+            && self.writes.measure_bytes() <= MAX_ENDED_BYTES
             && !self.writes.list_tables().any(needs_python)
             && (self.options.is_autocommit || shared.latch().locks.mark(self.owner.id) <= 2 * SLICE)
     }

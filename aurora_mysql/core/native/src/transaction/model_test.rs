@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::undo_log::WriteMark;
 use super::write_set::{RowChange, WriteSet};
 use crate::context::Tag;
 use crate::ids::TableId;
@@ -40,7 +41,7 @@ struct World {
     writes: WriteSet,
     log: Vec<(TableId, Entry)>,
     /// The marks of the write set, with the lengths that the log had then.
-    marks: Vec<(usize, usize)>,
+    marks: Vec<(WriteMark, usize)>,
 }
 
 impl World {
@@ -82,7 +83,7 @@ impl World {
             0..5 => self.write(table),
             5 | 6 => self.add_batch(table),
             7..10 => self.expand_batch(table),
-            10 => self.marks.push((self.writes.mark(), self.log.len())),
+            10 => self.marks.push((self.writes.hold_mark(), self.log.len())),
             11 | 12 => self.roll_back(),
             _ => {
                 let (index, limit) = (INDEXES[self.random.below(2)], self.random.below(6));
@@ -117,7 +118,7 @@ impl World {
             }
         }
         if let (batch, count @ 1..) = make_batch(&pending) {
-            assert_eq!(self.writes.add_batch(table, batch, count), is_allowed);
+            assert_eq!(self.writes.add_batch(table, batch, count, 100 * count), is_allowed);
             self.log.extend(is_allowed.then_some((table, Entry::Batch { expanded: Vec::new(), pending })));
         }
     }
@@ -136,7 +137,8 @@ impl World {
 
     /// Undoes one slice. Any other operation may follow before the next slice.
     fn roll_back(&mut self) {
-        let (mark, length) = self.marks.get(self.random.below(self.marks.len() + 1)).copied().unwrap_or_default();
+        let chosen = self.marks.get(self.random.below(self.marks.len() + 1));
+        let (mark, length) = chosen.map_or((0, 0), |(mark, length)| (mark.position(), *length));
         let (limit, mut removed, mut expected) = ([0, 1, 2, 3, 5, 100][self.random.below(6)], Vec::new(), Vec::new());
         let is_done = self.writes.roll_back(mark, limit, |table, row| removed.push((table, row)));
         for _ in 0..limit {
@@ -170,6 +172,7 @@ impl World {
     fn compare(&mut self, table: TableId) {
         let (rows, key) = (self.replay(table), make_key(self.random.below(KEYS)));
         assert_eq!(self.writes.is_empty(), self.log.is_empty());
+        assert_eq!(self.writes.measure_bytes() == 0, self.log.is_empty());
         let Some(writes) = self.writes.get(table) else { return assert_eq!(self.entries(table).count(), 0) };
         let (start, pending) = (self.random.below(3), self.list_pending(table));
         assert!(writes.list(start).eq(rows.iter().skip(start).map(|(_, change)| change)));

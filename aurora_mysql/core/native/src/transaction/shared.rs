@@ -1,7 +1,7 @@
 //! The state that all transactions share. One latch guards it, and is never held while rows are read.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
@@ -74,11 +74,13 @@ pub struct Shared {
     last_owner: AtomicU64,
     pub counters: Arc<Counters>,
     pub latch_wait_ns: AtomicU64,
+    pub uncommitted_limit_bytes: AtomicUsize,
 }
 
 impl Shared {
     pub fn new(counters: Arc<Counters>, wake: Wake) -> Self {
-        Self { state: Mutex::default(), wake, last_owner: 0.into(), counters, latch_wait_ns: 0.into() }
+        let (state, last_owner, latch_wait_ns) = Default::default();
+        Self { state, wake, last_owner, counters, latch_wait_ns, uncommitted_limit_bytes: usize::MAX.into() }
     }
 
     pub fn allocate_owner_id(&self) -> OwnerId {

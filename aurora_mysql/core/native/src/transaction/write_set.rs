@@ -5,12 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Included};
+use std::sync::Arc;
 
 use super::key_changes::KeyChange;
+use super::undo_log::{Undo, UndoLog, WriteMark};
 use crate::context::Tag;
 use crate::ids::TableId;
 use crate::inline_key::InlineKey;
 use crate::store::record::Bytes;
+
+/// The memory of a changed row apart from its images and its key: its entries in the write set, and its lock.
+const ROW_OVERHEAD_BYTES: usize = 256;
 
 /// The net change of one row.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,6 +30,11 @@ pub struct RowChange {
 impl RowChange {
     pub fn after(&self) -> Option<&Bytes> {
         (!self.is_deleted).then_some(&self.row)
+    }
+
+    fn measure_images(&self) -> usize {
+        let before = self.before.as_ref().filter(|before| !Arc::ptr_eq(before, &self.row));
+        self.row.len() + before.map_or(0, |before| before.len())
     }
 }
 
@@ -55,17 +65,24 @@ struct Batch {
     pending: Option<(Tag, usize)>,
     /// The number of changes that were expanded from it.
     expanded: usize,
+    /// The memory of its columns, which is freed when the last part is expanded.
+    size_bytes: usize,
+    /// Its position in the undo log.
+    written_at: usize,
 }
 
 #[derive(Default)]
 pub struct TableWrites {
     changes: Vec<(InlineKey, RowChange)>,
+    /// For each change, the position of its last write in the undo log.
+    written_at: Vec<usize>,
     /// The keys are the row store's encoding of the normalized primary key.
     by_key: BTreeMap<InlineKey, Slot>,
     indexes: BTreeMap<Vec<u8>, OwnIndex>,
     batches: Vec<Batch>,
     /// The number of rows in batches that are not expanded.
     batch_rows: usize,
+    size_bytes: usize,
     /// Grows with every change, so that a copy of the rows can tell that it is outdated.
     pub version: u64,
 }
@@ -128,7 +145,9 @@ impl TableWrites {
         }
     }
 
-    fn push(&mut self, key: &[u8], change: RowChange) {
+    fn push(&mut self, key: &[u8], change: RowChange, written_at: usize) {
+        self.size_bytes += measure_change(key, &change);
+        self.written_at.push(written_at);
         let key = InlineKey::concat(&[key]);
         self.by_key.insert(key.clone(), self.changes.len() as Slot);
         self.changes.push((key, change));
@@ -136,6 +155,8 @@ impl TableWrites {
 
     fn pop(&mut self) -> Option<RowChange> {
         let (key, change) = self.changes.pop()?;
+        self.size_bytes -= measure_change(&key, &change);
+        self.written_at.pop();
         self.by_key.remove(&key);
         let slot = self.changes.len() as Slot;
         for index in self.indexes.values_mut() {
@@ -146,18 +167,22 @@ impl TableWrites {
         Some(change)
     }
 
-    /// Gives a changed row another image, and returns the one that it had.
-    fn replace(&mut self, slot: Slot, row: Bytes, is_deleted: bool) -> (Bytes, bool) {
+    /// Gives a changed row another image, and returns the entry that undoes this.
+    fn replace(&mut self, slot: Slot, row: Bytes, is_deleted: bool, written_at: usize) -> Undo {
         self.indexes.values_mut().for_each(|index| index.invalidate(slot));
         let change = &mut self.changes[slot as usize].1;
-        (std::mem::replace(&mut change.row, row), std::mem::replace(&mut change.is_deleted, is_deleted))
+        self.size_bytes -= change.measure_images();
+        let row = std::mem::replace(&mut change.row, row);
+        self.size_bytes += change.measure_images();
+        let is_deleted = std::mem::replace(&mut change.is_deleted, is_deleted);
+        let written_at = std::mem::replace(&mut self.written_at[slot as usize], written_at);
+        Undo::Replaced { slot, row, is_deleted, written_at }
     }
 }
 
-enum Undo {
-    FirstWrite,
-    Replaced(Slot, Bytes, bool),
-    Batch,
+/// A key is stored twice in the write set, and once in its lock.
+fn measure_change(key: &[u8], change: &RowChange) -> usize {
+    ROW_OVERHEAD_BYTES + 3 * key.len() + change.measure_images()
 }
 
 #[derive(Default)]
@@ -165,11 +190,9 @@ pub struct WriteSet {
     tables: BTreeMap<TableId, TableWrites>,
     /// The tables in the order of their first writes. A table stays here when its changes are undone.
     order: Vec<TableId>,
-    undo_log: Vec<(TableId, Undo)>,
+    undo_log: UndoLog,
     /// Each with the mark before its write.
     pub key_changes: Vec<(usize, KeyChange)>,
-    /// The size of all images that were ever written.
-    pub written_bytes: usize,
 }
 
 impl WriteSet {
@@ -186,7 +209,18 @@ impl WriteSet {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.undo_log.is_empty()
+        self.undo_log.len() == 0
+    }
+
+    /// Returns the number of steps that a rollback of single rows takes.
+    pub fn count_undo_entries(&self) -> usize {
+        self.undo_log.len()
+    }
+
+    /// Returns the approximate memory of the rows, their undo entries and their locks.
+    pub fn measure_bytes(&self) -> usize {
+        let rows_bytes: usize = self.tables.values().map(|writes| writes.size_bytes).sum();
+        rows_bytes + self.undo_log.size_bytes() + self.key_changes.len() * ROW_OVERHEAD_BYTES
     }
 
     pub fn count_rows(&self) -> usize {
@@ -197,38 +231,40 @@ impl WriteSet {
     /// nothing, while the table has batches that are not expanded.
     #[must_use]
     pub fn write(&mut self, table: TableId, key: &[u8], change: RowChange) -> bool {
-        self.written_bytes += change.row.len() + change.before.as_ref().map_or(0, |before| before.len());
+        let position = self.mark();
         let writes = self.open(table);
         if writes.batch_rows > 0 {
             return false;
         }
         let undo = match writes.by_key.get(key) {
             Some(&slot) => {
-                let (row, is_deleted) = writes.replace(slot, change.row, change.is_deleted);
-                if is_deleted && !change.is_deleted {
-                    self.key_changes.push((self.mark(), KeyChange { table, key: key.to_vec(), successor: None }));
+                let undo = writes.replace(slot, change.row, change.is_deleted, position);
+                if matches!(undo, Undo::Replaced { is_deleted: true, .. }) && !change.is_deleted {
+                    self.key_changes.push((position, KeyChange { table, key: key.to_vec(), successor: None }));
                 }
-                Undo::Replaced(slot, row, is_deleted)
+                undo
             }
             None => {
-                writes.push(key, change);
+                writes.push(key, change, position);
                 Undo::FirstWrite
             }
         };
-        self.undo_log.push((table, undo));
+        self.undo_log.push(table, undo);
         true
     }
 
     /// Adds a batch whose keys are in no other. Returns false, and adds nothing, if the table has a row from no batch.
     #[must_use]
-    pub fn add_batch(&mut self, table: TableId, batch: Tag, rows: usize) -> bool {
+    pub fn add_batch(&mut self, table: TableId, batch: Tag, rows: usize, size_bytes: usize) -> bool {
+        let written_at = self.mark();
         let writes = self.open(table);
         if writes.count_rows() > writes.batches.iter().map(|batch| batch.expanded).sum() {
             return false;
         }
-        writes.batches.push(Batch { pending: Some((batch, rows)), expanded: 0 });
+        writes.batches.push(Batch { pending: Some((batch, rows)), expanded: 0, size_bytes, written_at });
+        writes.size_bytes += size_bytes;
         writes.batch_rows += rows;
-        self.undo_log.push((table, Undo::Batch));
+        self.undo_log.push(table, Undo::Batch);
         true
     }
 
@@ -239,44 +275,56 @@ impl WriteSet {
         let count = |pending: &Option<(Tag, usize)>| pending.as_ref().map_or(0, |(_, rows)| *rows);
         writes.batch_rows = writes.batch_rows - count(&batch.pending) + count(&rest);
         (batch.pending, batch.expanded) = (rest, batch.expanded + changes.len());
+        if batch.pending.is_none() {
+            writes.size_bytes -= std::mem::take(&mut batch.size_bytes);
+        }
+        let written_at = batch.written_at;
         for (key, change) in changes {
-            self.written_bytes += change.row.len();
-            writes.push(&key, change);
+            writes.push(&key, change, written_at);
         }
     }
 
-    /// Returns a point to which `roll_back` can return.
+    /// Returns the position of the next write. A rollback to it needs `hold_mark`.
     pub fn mark(&self) -> usize {
-        self.undo_log.len()
+        self.undo_log.next_position()
+    }
+
+    /// Returns a point to which `roll_back` can return while the caller keeps it.
+    pub fn hold_mark(&mut self) -> WriteMark {
+        self.undo_log.hold_mark()
     }
 
     /// Undoes up to `limit` of the changes after `mark`, newest first, and calls `on_removed` with each inserted row
-    /// that is gone. Returns true if the write set is back at `mark`.
+    /// that is gone. Returns true if the write set is back at `mark`, which is 0 or the position of a held mark.
     pub fn roll_back(&mut self, mark: usize, limit: usize, mut on_removed: impl FnMut(TableId, Bytes)) -> bool {
         self.key_changes.truncate(self.key_changes.partition_point(|(at, _)| *at < mark));
         for _ in 0..limit {
-            let Some((table, undo)) = self.undo_log.get(mark..).and_then(<[_]>::last) else { return true };
-            let (table, writes) = (*table, self.tables.get_mut(table).expect("a written table has an entry"));
+            let Some(entry) = self.undo_log.last_from(mark) else { return true };
+            let (table, undo) = (entry.table, &entry.undo);
+            let writes = self.tables.get_mut(&table).expect("a written table has an entry");
             writes.version += 1;
             if let (Undo::Batch, Some(Batch { expanded: expanded @ 1.., .. })) = (undo, writes.batches.last_mut()) {
                 *expanded -= 1;
                 writes.pop();
                 continue;
             }
-            match self.undo_log.pop().expect("the entry was just seen").1 {
+            match self.undo_log.pop().expect("the entry was just seen").undo {
                 Undo::FirstWrite => {
                     if let Some(RowChange { before: None, row, .. }) = writes.pop() {
                         on_removed(table, row);
                     }
                 }
-                Undo::Replaced(slot, row, is_deleted) => drop(writes.replace(slot, row, is_deleted)),
+                Undo::Replaced { slot, row, is_deleted, written_at } => {
+                    writes.replace(slot, row, is_deleted, written_at);
+                }
                 Undo::Batch => {
-                    writes.batch_rows -=
-                        writes.batches.pop().and_then(|batch| batch.pending).map_or(0, |(_, rows)| rows);
+                    let batch = writes.batches.pop().expect("each entry of a batch has one");
+                    writes.batch_rows -= batch.pending.map_or(0, |(_, rows)| rows);
+                    writes.size_bytes -= batch.size_bytes;
                 }
             }
         }
-        self.undo_log.len() <= mark
+        self.undo_log.last_from(mark).is_none()
     }
 
     fn open(&mut self, table: TableId) -> &mut TableWrites {

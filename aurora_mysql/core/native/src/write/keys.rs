@@ -251,6 +251,9 @@ impl<'a> Writer<'a> {
         if old.is_some() && self.exchange.is_some() && id < TableId::FIRST_TEMPORARY && !self.is_loaded(table) {
             self.ask(("require_single_row", Declined::NotInRowStore), table, &[], &[key]).await?;
         }
+        if self.context.exceeds_size_limit() {
+            self.ask(("check_size", Declined::LargeTransaction), self.table, &[], &[]).await?;
+        }
         let enters_indexes = new.is_some_and(|new| old.is_none_or(|old| changes_indexes(table, old, new)));
         let (before, is_deleted) = (old.map(|old| encode_values(old).into()), new.is_none());
         let row = before.clone().filter(|_| is_deleted).unwrap_or_else(|| encode_values(row).into());
@@ -276,7 +279,7 @@ impl<'a> Writer<'a> {
             let successor = Some((encode_identity(identity, to), encode_values(self.pick_key(&identity.key, after))));
             let change = KeyChange { table: identity.id, key: encode_identity(identity, from), successor };
             self.try_write(table, old.take(), None).await?;
-            moved = Some((self.mark_writes(), change));
+            moved = Some((self.context.transaction().writes.mark(), change));
         }
         while let Some(insertion) = self.try_write(table, old, new).await? {
             self.wait_for_gaps(insertion, &mut Claims::new()).await?;

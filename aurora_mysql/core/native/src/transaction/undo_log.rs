@@ -1,0 +1,120 @@
+//! The undo log of a write set. It keeps a row's replaced images only while a rollback can return to them.
+//!
+//! Each entry has a position, which is never reused. A rollback returns to a `WriteMark`, which a statement or a
+//! savepoint holds. If no mark is left between two writes of a row, every rollback undoes both or neither, so the
+//! second write needs no entry.
+
+use std::sync::{Arc, Weak};
+
+use super::write_set::Slot;
+use crate::ids::TableId;
+use crate::store::record::Bytes;
+
+/// The log is not compacted for fewer bytes of new images.
+const MIN_COMPACTED_BYTES: usize = 256 << 10;
+
+/// A position to which the write set can roll back, for as long as this value or a clone of it exists.
+#[derive(Clone)]
+pub struct WriteMark(Arc<usize>);
+
+impl WriteMark {
+    pub fn position(&self) -> usize {
+        *self.0
+    }
+}
+
+pub enum Undo {
+    FirstWrite,
+    /// The image that a row had, and the position of the write that had produced it.
+    Replaced {
+        slot: Slot,
+        row: Bytes,
+        is_deleted: bool,
+        written_at: usize,
+    },
+    Batch,
+}
+
+pub struct Entry {
+    position: usize,
+    pub table: TableId,
+    pub undo: Undo,
+}
+
+impl Entry {
+    fn measure_bytes(&self) -> usize {
+        size_of::<Self>() + if let Undo::Replaced { row, .. } = &self.undo { row.len() } else { 0 }
+    }
+}
+
+#[derive(Default)]
+pub struct UndoLog {
+    entries: Vec<Entry>,
+    /// In ascending order.
+    marks: Vec<Weak<usize>>,
+    next_position: usize,
+    size_bytes: usize,
+    /// The size of the `Replaced` entries since the last compaction.
+    replaced_bytes: usize,
+}
+
+impl UndoLog {
+    pub fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    pub fn next_position(&self) -> usize {
+        self.next_position
+    }
+
+    pub fn hold_mark(&mut self) -> WriteMark {
+        if self.marks.len() == self.marks.capacity() {
+            self.marks.retain(|mark| mark.strong_count() > 0);
+            self.marks.reserve(self.marks.len());
+        }
+        let mark = Arc::new(self.next_position);
+        self.marks.push(Arc::downgrade(&mark));
+        WriteMark(mark)
+    }
+
+    pub fn push(&mut self, table: TableId, undo: Undo) {
+        let entry = Entry { position: self.next_position, table, undo };
+        self.next_position += 1;
+        self.size_bytes += entry.measure_bytes();
+        if matches!(entry.undo, Undo::Replaced { .. }) {
+            self.replaced_bytes += entry.measure_bytes();
+        }
+        self.entries.push(entry);
+        // A compaction visits all entries and marks, so it waits for images of about their size.
+        if self.replaced_bytes > MIN_COMPACTED_BYTES.max((self.entries.len() + self.marks.len()) * size_of::<Entry>()) {
+            self.compact();
+        }
+    }
+
+    /// Returns the newest entry, unless it is before `position`.
+    pub fn last_from(&self, position: usize) -> Option<&Entry> {
+        self.entries.last().filter(|entry| entry.position >= position)
+    }
+
+    pub fn pop(&mut self) -> Option<Entry> {
+        self.entries.pop().inspect(|entry| self.size_bytes -= entry.measure_bytes())
+    }
+
+    fn compact(&mut self) {
+        let mut marks = self.marks.iter().filter_map(Weak::upgrade).peekable();
+        let mut last_mark = 0;
+        self.entries.retain(|entry| {
+            while let Some(mark) = marks.next_if(|mark| **mark <= entry.position) {
+                last_mark = *mark;
+            }
+            let is_needed = !matches!(entry.undo, Undo::Replaced { written_at, .. } if written_at >= last_mark);
+            self.size_bytes -= if is_needed { 0 } else { entry.measure_bytes() };
+            is_needed
+        });
+        self.replaced_bytes = 0;
+    }
+}
