@@ -98,10 +98,9 @@ def test_savepoints_match_a_model() -> None:
             elif choice < 0.85:
                 marks.append((buffer.mark(), dict(model)))
             elif marks:
-                mark, model = marks.pop(dice.randrange(len(marks)))
-                model = dict(model)
+                del marks[dice.randrange(len(marks)) + 1 :]
+                mark, model = marks.pop()
                 buffer.rollback_to(mark)
-                marks = [m for m in marks if m[0] <= mark]
             assert buffer.read_images() == {(k,): r for k, r in model.items()}, (seed, step)
             for code in "abcdefghij":
                 expected = next((r for r in model.values() if r is not None and r[1] == code), None)
