@@ -628,6 +628,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3602: ("HY000", "Argument #%d of GROUPING function is not in GROUP BY"),
     3668: ("HY000", "INNER or LEFT JOIN must be used for LATERAL references made by '%s'"),
     3676: ("HY000", 'Could not parse argument to digest function: "%s".'),
+    3684: ("HY000", "The result string is larger than the result buffer."),
     3685: ("HY000", "Illegal argument to a regular expression."),
     3686: ("HY000", "Index out of bounds in regular expression search."),
     3688: ("HY000", "Syntax error in regular expression on line %d, character %d."),

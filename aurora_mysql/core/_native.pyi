@@ -343,15 +343,20 @@ class Statement:
     ) -> None: ...
     @staticmethod
     def for_postgresql(
-        action: PostgresqlCommand | str, tag: object, command_tag: str, parameters: bytes, fields: list[bytes] | None
+        action: PostgresqlCommand | str,
+        tag: object,
+        sql: bytes,
+        command_tag: str,
+        parameters: bytes,
+        fields: list[bytes] | None,
     ) -> Statement:
-        """Return a statement. `Interface` in `session/postgresql.rs` explains the last three arguments."""
+        """Return a statement. `Interface` in `session/postgresql.rs` explains the last four arguments."""
 
 @final
 class PreparedText:
     """Holds the statements that serve the executions of a prepared statement."""
 
-    def __init__(self) -> None: ...
+    def __init__(self, sql: bytes) -> None: ...
     def add(self, statement: Statement) -> None: ...
 
 @final
@@ -657,6 +662,24 @@ class RowWriter:
         """Return the affected rows, the insert id and the message for the client."""
 
 def summarize_update(matched: int, changed: int, counts_found_rows: bool, warnings: int) -> tuple[int, int, str]: ...
+def watch_quarantine(directory: Path, key: bytes, hides_messages: bool) -> None:
+    """Record the statement that aborts this process in `directory`, and refuse those that are recorded there.
+
+    `key` is that of the digests. With `hides_messages`, a panic logs only its location. Raises OSError.
+    """
+
+@final
+class StatementIdentity:
+    """Identifies a statement exactly, for the quarantine."""
+
+    def __init__(self, database: bytes, text: bytes, values: Sequence[bytes | None]) -> None: ...
+    @staticmethod
+    def get_running() -> StatementIdentity | None: ...
+    def call(self, function: Callable[..., Any], *arguments: Any) -> Any:
+        """Call `function` while this is the thread's running statement."""
+    def find_refusal_s(self) -> int | None:
+        """Return for how many more seconds the statement is refused, if it is."""
+
 def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
     """Return the fields of `Cut`, or None if the text must be tokenized."""
 

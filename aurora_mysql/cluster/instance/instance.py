@@ -234,6 +234,7 @@ class Instance(InstanceContext):
             cache_file_bytes=config.cache_file_bytes,
             disk_cache_bytes=config.disk_cache_bytes,
             plan_cache_bytes=config.plan_cache_bytes,
+            uncommitted_rows_bytes=config.uncommitted_rows_bytes,
             core_threads=config.core_threads,
             query_threads=config.query_threads,
             long_queries=config.long_queries,

@@ -123,6 +123,7 @@ class ClusterConfig:
     cache_file_bytes: int = 1 << 40
     disk_cache_bytes: int = 0
     plan_cache_bytes: int = 64 << 20
+    uncommitted_rows_bytes: int = 0
     core_threads: int = 0
     query_threads: int = 4
     long_queries: int = 2
@@ -349,6 +350,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "cache_file_bytes": "cache_file_bytes",
         "disk_cache_bytes": "disk_cache_bytes",
         "plan_cache_bytes": "plan_cache_bytes",
+        "uncommitted_rows_bytes": "uncommitted_rows_bytes",
         "core_threads": "core_threads",
         "query_threads": "query_threads",
         "long_queries": "long_queries",

@@ -75,6 +75,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "cache_file_bytes": (0, 1 << 46),
     "disk_cache_bytes": (0, 1 << 46),
     "plan_cache_bytes": (1 << 20, 1 << 40),
+    "uncommitted_rows_bytes": (0, 1 << 46),
     "core_threads": (0, 256),
     "query_threads": (1, 64),
     "long_queries": (1, 64),

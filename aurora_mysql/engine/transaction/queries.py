@@ -11,6 +11,7 @@ from functools import partial
 from typing import Any, Generic, TypeVar
 
 import duckdb
+import pyarrow as pa
 
 from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version_2
 from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, quote
@@ -34,6 +35,7 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.read_view import open_view_snapshot
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import counting_input, measure_rows
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
@@ -147,17 +149,35 @@ async def query_columns(
     latest: bool = False,
     relations: Mapping[str, Any] | None = None,
 ) -> QueryResult | ColumnRows:
-    """Run :func:`run_query`, but return columns if Arrow represents all result types exactly."""
+    """Run :func:`run_query` for a write, with columns if Arrow represents all result types exactly. Raises 3170."""
 
     def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult | ColumnRows:
         relation = _relation(cursor, sql, params)
         types = [str(kind) for kind in relation.types]
         if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
-            return ColumnRows(relation.to_arrow_table())
-        return QueryResult(relation.columns, types, convert_fetched(relation.fetchall(), types))
+            return ColumnRows(_fetch_columns(tx, relation))
+        rows: list[Row] = []
+        cursor.execute(*prepare_query(cursor, sql, params))
+        with counting_input(tx) as count:
+            while batch := cursor.fetchmany(STREAM_BATCH_ROWS):
+                count(measure_rows(batch))
+                rows += batch
+        return QueryResult(relation.columns, types, convert_fetched(rows, types))
 
     async with _reading(tx, tables, latest, relations) as cursor:
         return await call_duckdb(tx, cursor, run)
+
+
+def _fetch_columns(tx: Transaction, relation: duckdb.DuckDBPyRelation) -> pa.Table:
+    batches = []
+    with counting_input(tx) as count, relation.to_arrow_reader(STREAM_BATCH_ROWS) as reader:
+        try:
+            for batch in reader:
+                count(batch.get_total_buffer_size())
+                batches.append(batch)
+        except OSError as error:
+            raise rebuild_duckdb_error(str(error)) from None
+        return pa.Table.from_batches(batches, reader.schema)
 
 
 async def convert_to_rows(tx: Transaction, columns: ColumnRows) -> list[Row]:

@@ -78,11 +78,17 @@ async def check_counters(tx: Transaction, table: Table) -> None:
         stored = await wait_for_bulk_changes(tx, table)
         # The unapplied rows are read first, so that a row that the applier reaches meanwhile is in one of the sets.
         unapplied = [row for row in stored.unapplied.index_rows().values() if row is not None]
-        sql = f"SELECT {', '.join(f'max({quote(name)})' for name in names)} FROM vol.main.{table.physical_name}"
+        limits = [numbering.find_highest_relevant(table, name) for name in names]
+        maximums = [
+            f"max({quote(name)})" + ("" if limit is None else f" FILTER ({quote(name)} <= {limit})")
+            for name, limit in zip(names, limits, strict=True)
+        ]
+        sql = f"SELECT {', '.join(maximums)} FROM vol.main.{table.physical_name}"
         (applied,) = await with_cursor(tx, lambda cursor: cursor.execute(sql).fetchall())
-        for name, value in zip(names, applied, strict=True):
+        for name, limit, value in zip(names, limits, applied, strict=True):
             position = table.position[name.lower()]
-            highest[name] = max([value or 0, *(row[position] or 0 for row in unapplied)])
+            values = (value or 0, *(row[position] or 0 for row in unapplied))
+            highest[name] = max(one for one in values if limit is None or one <= limit)
     numbering.raise_above_stored(table, highest)
 
 

@@ -18,6 +18,7 @@ from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_tempor
 from aurora_mysql.engine.transaction.bulk_rows import prepare_initial_rows
 from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.access import privileges
@@ -113,7 +114,7 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
         elif isinstance(result.rows, list):
             rows = [tuple(row) for row in result.rows]
         else:
-            rows = [tuple(row) async for batch in result.rows for row in batch]
+            rows = [tuple(row) for row in await collect_rows(reading, result.rows)]
     finally:
         diagnostics(ctx).strict = False
         await transaction.rollback()

@@ -17,6 +17,7 @@ from aurora_mysql.catalog.model import CatalogDelta, Event, User
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.ddl.programs.event_schedule import compute_next_execution, is_expired
 from aurora_mysql.sql.executor.event_history import load_history, record_progress
@@ -57,7 +58,9 @@ class _RecordingRunner:
         running = self.services.statements.begin(ctx, "Event", statement.text)
         running.type = statement.type
         try:
-            result = await self._executor(ctx, statement, tx)
+            identity = identify(ctx, encode_text(statement.text))
+            identity.call(refuse_if_quarantined)
+            result = await run_as(identity, self._executor(ctx, statement, tx))
             running.rows_affected = result.affected_rows if isinstance(result, Ok) else 0
             running.warnings = len(ctx.warnings)
             return result

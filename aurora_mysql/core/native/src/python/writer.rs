@@ -89,6 +89,9 @@ impl EncodedInput {
 }
 
 /// What all operations of a statement share.
+/// The arena keeps a copy of every stored row that a write reads, so an operation starts a new one at this size.
+const MAX_ARENA_BYTES: usize = 64 << 20;
+
 struct Statement {
     core: Arc<Core>,
     handle: Handle,
@@ -106,12 +109,16 @@ impl Statement {
         exchange: &Exchange,
         progress: &mut Progress,
     ) -> Outcome<Vec<Vec<u8>>> {
-        let (context, arena) = (Context::assisted(&self.core.shared, &self.handle, self.flags), Bump::new());
-        let mut writer =
-            Writer::new(&context, Some(exchange), &self.plan, self.literals.decode(&arena, 0), &arena, progress);
-        let mut rows = Vec::new();
-        for (number, input) in inputs.iter().enumerate() {
-            rows.extend(writer.run(operation, input.decode(&arena, number)).await?.map(encode_values));
+        let context = Context::assisted(&self.core.shared, &self.handle, self.flags);
+        let (mut rows, mut inputs) = (Vec::new(), inputs.iter().enumerate().peekable());
+        while inputs.peek().is_some() {
+            let arena = Bump::new();
+            let literals = self.literals.decode(&arena, 0);
+            let max_bytes = arena.allocated_bytes() + MAX_ARENA_BYTES;
+            let mut writer = Writer::new(&context, Some(exchange), &self.plan, literals, &arena, progress);
+            while let Some((number, input)) = inputs.next_if(|_| arena.allocated_bytes() < max_bytes) {
+                rows.extend(writer.run(operation, input.decode(&arena, number)).await?.map(encode_values));
+            }
         }
         Ok(rows)
     }

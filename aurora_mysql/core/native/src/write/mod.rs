@@ -27,6 +27,7 @@ use crate::exec::machine::State;
 use crate::exec::{MAX_WORK, Row};
 use crate::ids::TableId;
 use crate::transaction::context::Context;
+use crate::transaction::undo_log::WriteMark;
 use crate::value::{Value, encode_values};
 use description::{Event, Plan, Table, Timing};
 use progress::Progress;
@@ -188,14 +189,14 @@ impl<'a> Writer<'a> {
         Ok(rows.first().ok_or(Declined::Trigger)?)
     }
 
-    fn mark_writes(&self) -> usize {
-        self.context.transaction().writes.mark()
+    fn mark_writes(&self) -> WriteMark {
+        self.context.transaction().writes.hold_mark()
     }
 
     /// Undoes the writes after `mark` if IGNORE has skipped a row.
-    fn undo_if_skipped<T>(&self, mark: usize, outcome: Outcome<T>) -> Outcome<T> {
+    fn undo_if_skipped<T>(&self, mark: WriteMark, outcome: Outcome<T>) -> Outcome<T> {
         if let Err(Stop::Skipped) = outcome {
-            self.context.transaction().writes.roll_back(mark, usize::MAX, |_, _| {});
+            self.context.transaction().writes.roll_back(mark.position(), usize::MAX, |_, _| {});
         }
         outcome
     }
