@@ -32,6 +32,7 @@ from aurora_mysql.backup.redo_diff import (
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
+from aurora_mysql.engine.auto_increment import find_next_value
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
@@ -252,11 +253,11 @@ class Backtrack:
             await engine.commit_schema(self._ctx, delta, create_table_statements(table), counters=counters)
         # The logged counter belongs to the AUTO_INCREMENT column, or else to the hidden key.
         numbered = table.auto_increment_column or table.column(HIDDEN_KEY)
-        counted = [] if numbered is None else [table.position[numbered.name.lower()]]
         batches = file.rows(definition, _FILL_ROWS)
         while rows := await asyncio.to_thread(next, batches, None):
-            for position in counted:
-                next_value = max(next_value, round(max((row[position] or 0) for row in rows)) + 1)
+            if numbered is not None:
+                position = table.position[numbered.name.lower()]
+                next_value = max(next_value, find_next_value(numbered, [row[position] for row in rows]))
             await engine.apply_queue.wait_for_capacity()
             change = TableChange(table.id, rows, (), RowsBefore())
             await engine.commit_log.commit(Commit(changes=[change], counters={table.id: next_value}))

@@ -33,6 +33,12 @@ def max_auto_increment(column: Column) -> int:
     return 1 << (24 if column.type.name == "float" else 53)
 
 
+def find_next_value(column: Column, values: Iterable[float | None]) -> int:
+    """Return the counter that follows `values`. As in InnoDB, one that the column can't generate doesn't count."""
+    limit = max_auto_increment(column)
+    return round(max((value for value in values if value is not None and 0 < value <= limit), default=0)) + 1
+
+
 class AutoIncrement:
     """Generates each value at most once, provided the counter is logged with the commit that stores the value.
 

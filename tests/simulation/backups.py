@@ -68,6 +68,7 @@ def simulated_bucket() -> Iterator[tuple[FaultyBucket, Clock]]:
         mock.patch.object(ChunkBackend, "open_bucket", lambda _: bucket),
         mock.patch("time.time_ns", clock.time_ns),
         mock.patch("os.fsync", lambda _: None),
+        mock.patch("os.fdatasync", lambda _: None),
         mock.patch("aurora_mysql.storage.cache.block_file._MAX_STALL_S", -1),  # no thread uploads meanwhile
     ):
         BACKEND.claim(CLUSTER_ID)

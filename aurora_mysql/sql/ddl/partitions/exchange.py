@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, CatalogDelta, Table
+from aurora_mysql.engine.auto_increment import find_next_value
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS, deletion
@@ -99,6 +100,6 @@ def _replace_rows(
     parts = (slice(start, start + CHANGE_ROWS) for start in range(0, len(rows), CHANGE_ROWS))
     upserts = [TableChange(table.id, rows[part], (), RowsBefore(before[part])) for part in parts]
     if (column := table.auto_increment_column) is not None:
-        highest = max((row[table.position[column.name.lower()]] for row in rows), default=0)
-        table = replace(table, auto_increment=max(table.auto_increment, round(highest) + 1))
+        next_value = find_next_value(column, [row[table.position[column.name.lower()]] for row in rows])
+        table = replace(table, auto_increment=max(table.auto_increment, next_value))
     return table, [*deletion(table, list(removed.values())), *upserts]

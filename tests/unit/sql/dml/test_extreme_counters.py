@@ -90,3 +90,14 @@ def test_a_double_id_beyond_every_integer_is_an_error_or_a_warning(session):
     query(session, "INSERT IGNORE INTO t VALUES (1e300)")
     assert query(session, "SHOW WARNINGS")[0][:2] == ("Warning", 1292)
     assert query(session, "SELECT id FROM t") == [(1,), (2,), (3,), (1e300,)]
+
+
+def test_an_exchanged_partition_with_a_huge_id_leaves_the_counter_alone(session):
+    columns = "(id DOUBLE AUTO_INCREMENT, part INT, PRIMARY KEY (id, part))"
+    query(session, f"CREATE TABLE t {columns} PARTITION BY LIST (part) (PARTITION p VALUES IN (1))")
+    query(session, f"CREATE TABLE other {columns}")
+    query(session, "INSERT INTO other VALUES (5, 1), (1e30, 1)")
+    query(session, "ALTER TABLE t EXCHANGE PARTITION p WITH TABLE other")
+    query(session, "DROP TABLE other")
+    query(session, "INSERT INTO t (part) VALUES (1)")
+    assert query(session, "SELECT id FROM t ORDER BY id") == [(5,), (6,), (1e30,)]
