@@ -202,7 +202,7 @@ def datetime_from_number(value: int | Decimal | float, rules: DateRules = REAL_D
     integer_part = int(value)
     fraction = ""
     if isinstance(value, Decimal) and value != integer_part:
-        fraction = format(value % 1, "f")[2:]
+        fraction = format(value, "f").partition(".")[2]
     if integer_part < 0 or 0 < integer_part < 101:  # 000101 is the smallest date
         raise TemporalError()
     digits = str(integer_part) if integer_part else "00000000"
@@ -227,7 +227,9 @@ def time_from_text(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedel
     match = _TIME.match(text)
     if match is None or match["exponent"]:
         raise TemporalError()
-    days, hour, minute, second = (int(match[name] or 0) for name in ("days", "hour", "minute", "second"))
+    # Unlike int(), float() takes any number of digits.
+    fields = (float(match[name] or 0) for name in ("days", "hour", "minute", "second"))
+    days, hour, minute, second = (int(min(field, _MAX_TIME_FIELD + 1)) for field in fields)
     if max(days, hour) > _MAX_TIME_FIELD:
         raise TemporalError()
     if match["minute"] is None and match["days"] is None:

@@ -43,6 +43,7 @@ RESULTS = {
     "REGEXP_INSTR('a', 'a{1000}|a{1,16000000}')": "1",
     f"CAST('{'0' * 5000}7' AS SIGNED)": "7",
     f"last - INTERVAL '1:{DIGITS}' HOUR_MINUTE": None,
+    f"CAST('1:{DIGITS}' AS TIME)": None,
     "last - INTERVAL '1e999999' SECOND": None,
     "CONCAT(ADDTIME(last, '10:00:00'))": None,
     "CONCAT(TIMESTAMP(last, '10:00:00'))": None,
@@ -105,6 +106,11 @@ def test_zero_timestamp_is_the_same_in_every_zone(connect, zone, mode):
             query(session, "UPDATE post SET n = n + 1 WHERE seen < '2000-01-01'")
             assert session.affected_rows() == 1
         assert query(session, "SELECT seen FROM post") == [(ZERO,)]
+
+
+def test_long_decimal_is_no_datetime(connect):
+    with connect() as session, pytest.raises(pymysql.MySQLError, match="1292"):
+        query(session, f"UPDATE t SET last = {'9' * 35}.5")
 
 
 def test_results_follow_max_allowed_packet(connect):
