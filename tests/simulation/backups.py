@@ -250,7 +250,7 @@ class BackupWorld:
             cluster.run_for(30)
             actions = {
                 self._write: 10, self._fail_requests: 3, self._heal: 2, cluster.checkpoint: 4, cluster.evict: 2,
-                self._take_snapshot: 1.2, self._delete_snapshot: 0.3, self._scrub: 0.7, cluster.fail_over: 0.5,
+                self._take_snapshot: 1.2, self._delete_snapshot: 0.3, self._scrub: 2, cluster.fail_over: 0.5,
                 self._lose_objects: 0.6 * self.may_lose,
             }  # fmt: skip
             for action in chance.choices(list(actions), list(actions.values()), k=self.STEPS):
@@ -270,12 +270,17 @@ class BackupWorld:
             self.cluster.commit(self.chance.randrange(PAGES), self.chance.randbytes(self.chance.randrange(12_000)))
 
     def _fail_requests(self) -> None:
-        """Fail one kind of request, or all kinds, always or now and then."""
+        """Fail one kind of request or all kinds, for one directory or all, always or now and then."""
         chance = self.chance
         kinds, share = chance.choice([*((kind,) for kind in KINDS), KINDS]), chance.choice((0.1, 0.5, 1))
         fault = chance.choice((REFUSED, TIMED_OUT))
-        self.events.append(f"{share:.0%} of {kinds}: {fault}")
-        self.bucket.choose_fault = lambda kind, _: fault if kind in kinds and chance.random() < share else ""
+        prefix = chance.choice(("", "", "chunks", "chunks", "redo", "checkpoints", "snapshots"))
+        self.events.append(f"{share:.0%} of {kinds} for {prefix or 'everything'}: {fault}")
+
+        def choose_fault(kind: str, name: str) -> str:
+            return fault if kind in kinds and name.startswith(prefix) and chance.random() < share else ""
+
+        self.bucket.choose_fault = choose_fault
 
     def _heal(self) -> None:
         self.bucket.refuse()

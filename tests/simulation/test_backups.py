@@ -29,7 +29,7 @@ def never_check(patch):
     patch(BucketMonitor, "check_if_due", lambda _: None)
 
 
-@pytest.mark.parametrize(("inject", "first_seed"), [(delete_unread_chunks, 0), (never_check, 1)])
+@pytest.mark.parametrize(("inject", "first_seed"), [(delete_unread_chunks, 0), (never_check, 3)])
 def test_the_simulation_detects_an_injected_bug(tmp_path, monkeypatch, inject, first_seed):
     inject(monkeypatch.setattr)
     with pytest.raises(AssertionError, match=r"is lost|can't restore|wrong pages"):
