@@ -164,7 +164,7 @@ class BackupHistory:
         if (summary := store.record.read_summary()) is None:
             checkpoints = store.summarize()
             return HistorySummary(self._earliest(checkpoints), checkpoints, store.shortening.find_cause(window_s))
-        checkpoints = sorted(store.record.read_all(CHECKPOINTS).values(), key=lambda one: one.lsn, reverse=True)
+        checkpoints = sorted(store.record.read_nearest(CHECKPOINTS), key=lambda one: one.lsn, reverse=True)
         complete = [checkpoint for checkpoint in checkpoints if checkpoint.lsn not in summary.incomplete_lsns]
         earliest = self._find_log_start() or _choose_earliest(summary.first_commit_us, complete or checkpoints)
         last = summary.shortening

@@ -16,7 +16,8 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
-from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore, reencode
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.volume import create_volume

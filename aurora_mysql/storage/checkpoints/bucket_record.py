@@ -102,9 +102,10 @@ class BucketRecord:
         copies = (try_decode_manifest(data, key) for data in set(self._read_copies(key)))
         return max(filter(None, copies), key=lambda state: (state.created_us, state.proved), default=None)
 
-    def read_all(self, kind: str) -> dict[str, Checkpoint]:
-        """Return the intact manifests by name. Raises StorageError."""
-        return {name: state for name in self.list_names(kind) if (state := self.read(kind, name)) is not None}
+    def read_nearest(self, kind: str) -> list[Checkpoint]:
+        """Return the manifests as the nearest zone has each, which is enough for a report. Raises StorageError."""
+        nearest_first = Manifests(sorted(self._location.zones, key=lambda zone: zone.concurrency))
+        return list(filter(None, (nearest_first.read(f"{_DIRECTORY}/{kind}", name) for name in self.list_names(kind))))
 
     def add(self, kind: str, name: str, state: Checkpoint) -> None:
         """Copy a manifest that the bucket has. The next check repeats this for a zone that fails."""

@@ -37,6 +37,7 @@ from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
 from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.storage.remote.gc_lock import DistributedGcLock
 from aurora_mysql.storage.remote.locator import get_locator
@@ -505,22 +506,3 @@ class CheckpointStore:
 
 def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
     return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]
-
-
-def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:
-    """Copy every chunk of `state` from `source` to `target`, changing the codec, and return the new manifest.
-
-    Raises:
-        StorageError: a chunk is lost, or too few stores accepted one.
-    """
-    names = list(dict.fromkeys(state.all_chunks))
-    copies: dict[str, str] = {}
-    for name, copy in zip(names, target.put_all(source.get_all(names)), strict=True):
-        copies[name] = copy
-        progress(1)
-    return dataclasses.replace(
-        state,
-        chunks=tuple(copies[name] for name in state.chunks),
-        redo=tuple(copies[name] for name in state.redo),
-        root=target.codec.root_id,
-    )

@@ -27,10 +27,11 @@ from aurora_mysql.cluster.state.guards import Guards, get_exported_path, load_gu
 from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
-from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore, reencode
+from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore
 from aurora_mysql.storage.chunks.codec import codec_for
 from aurora_mysql.storage.chunks.keyrings import Keyrings
+from aurora_mysql.storage.chunks.reencoding import reencode
 from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util.durable_files import sync_directory
 

@@ -1,0 +1,28 @@
+"""Copy a checkpoint's or a snapshot's chunks to a store with another codec, which encrypts them with a new key."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable
+
+from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.store import ChunkStore
+
+
+def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress: Callable[[int], None]) -> Checkpoint:
+    """Copy every chunk of `state` from `source` to `target`, changing the codec, and return the new manifest.
+
+    Raises:
+        StorageError: a chunk is lost, or too few stores accepted one.
+    """
+    names = list(dict.fromkeys(state.all_chunks))
+    copies: dict[str, str] = {}
+    for name, copy in zip(names, target.put_all(source.get_all(names)), strict=True):
+        copies[name] = copy
+        progress(1)
+    return dataclasses.replace(
+        state,
+        chunks=tuple(copies[name] for name in state.chunks),
+        redo=tuple(copies[name] for name in state.redo),
+        root=target.codec.root_id,
+    )
