@@ -32,6 +32,10 @@ from aurora_mysql.storage.quorum.layout import Record, default_layout
 from aurora_mysql.storage.volume.reader import VolumeReader
 
 
+class TimeNotRetainedError(StorageError):
+    """The time is before the earliest state."""
+
+
 class RestorePoint:
     """A checkpoint plus the redo up to the last commit at or before `until_us` (None for the newest commit).
 
@@ -259,7 +263,7 @@ def _choose_base(
     if suitable and earliest_lsn:
         raise StorageError("the bucket has lost chunks of every checkpoint from which that time could be restored")
     if until_us is not None and until_us < earliest_us:
-        raise StorageError(
+        raise TimeNotRetainedError(
             f"{format_instant(until_us)} is before the earliest time that can be reached, {format_instant(earliest_us)}"
         )
     return Checkpoint(0, 0, 1, store.cluster_id, ())

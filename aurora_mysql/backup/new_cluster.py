@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import shutil
 import time
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.errors import AuroraError, ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS, manifest_name
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
@@ -53,6 +55,17 @@ def prepare_directory(target: Path) -> None:
         make_private(target)
     except OSError as error:
         raise ConfigError(f"{target}: {error.strerror}") from None
+
+
+@contextmanager
+def filling_directory(target: Path) -> Iterator[None]:
+    """Call :func:`prepare_directory`, and empty `target` again if the block fails, so that a retry can use it."""
+    prepare_directory(target)
+    try:
+        yield
+    except (AuroraError, OSError):
+        shutil.rmtree(target / "volume", ignore_errors=True)  # the block's own error says more than this one would
+        raise
 
 
 def create_from_checkpoint(

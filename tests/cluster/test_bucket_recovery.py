@@ -184,6 +184,7 @@ def test_the_bucket_alone_restores_the_cluster(seaweed, tmp_path, is_encrypted):
     assert "before the earliest time" in before.stderr
 
 
+@pytest.mark.timeout(360)
 def test_the_cluster_refills_its_bucket_and_leaves_another_history_alone(seaweed, tmp_path):
     def wait_for_health(is_wanted, what):
         wait_for(lambda: is_wanted(assess_health(cluster.status())["problems"]), 60, what, every_s=0.3)
@@ -235,13 +236,28 @@ def test_the_cluster_refills_its_bucket_and_leaves_another_history_alone(seaweed
             for number in range(10, 16):
                 cluster.query(f"INSERT d.t VALUES ({number})")
             wait_for_health(lambda problems: "commits that this data directory lacks" in str(problems), "the conflict")
-            assert verify()[1]["restored"][0]["rows"] == 5
+            code, report = verify()
+            assert (code, report["restored"][0]["rows"]) == (1, 5) and "nothing is backed up" in report["problems"][0]
             assert "--accept-data-loss" in cluster.cli("bucket", "reclaim").stderr
             run_cli(cluster, "bucket", "reclaim", "--accept-data-loss")
             commit(16)
             wait_for_health(lambda problems: not problems, "the backups to resume")
             code, report = verify()
             assert (code, report["restored"][0]["rows"]) == (0, 9)
+            early = cluster.cli("backup", "verify", "--to", "-1h")
+            assert "before the earliest time" in early.stderr and "damaged" not in early.stdout
+
+            commit(17)
+            cluster.stop()
+            first, *middle, _ = bucket.list_names("redo")
+            for name in ("recovery.json", *middle, *bucket.list_names("checkpoints")):
+                bucket.remove(name)
+            code, report = verify()
+            assert code == 1 and not report["restored"] and "recovery.json" in str(report["problems"])
+            source = ["restore", "--from", seaweed.medium("watched").url, *seaweed.flags, str(tmp_path / "restored")]
+            assert "no readable record" in run_alone(tmp_path, *source, "--to=now").stderr
+            first_commit_s = int(first.rpartition("-")[2]) / 1e6
+            assert run_alone(tmp_path, *source, f"--to={first_commit_s + 1e-5:.6f}").returncode == 0
 
 
 @pytest.mark.parametrize("release", mark_seeds(["c8aa619", "c48d5da", "0cb672b"], default=["0cb672b"]))

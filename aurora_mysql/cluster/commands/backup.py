@@ -17,7 +17,7 @@ from typing import Any
 
 from aurora_mysql.backup.export import export_snapshot, import_snapshot, is_export, open_export
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
-from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
+from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory, prepare_directory
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.times import format_instant, is_time_of_day, parse_instant
 from aurora_mysql.cluster.commands.bucket import add_bucket_options, has_bucket_options, restore_from_bucket
@@ -374,20 +374,20 @@ class BackupCommands:
     ) -> int:
         """Create the cluster. `source` is the store of `chunks`, unless they are an export's."""
         began_s = time.monotonic()
-        prepare_directory(target)
         progress = Progress("clone" if is_clone else "restore", len(set(base.all_chunks)), unit="chunks")
-        created = create_from_checkpoint(
-            target,
-            chunks,
-            base,
-            state.redo_chunks() if state is not None else None,
-            _end_position_getter(state) if state is not None else lambda: (base.lsn, base.time_us),
-            share=share,
-            progress=progress.add,
-            root=key.root,
-            reencrypt=key.reencrypt,
-            origin=source,
-        )
+        with filling_directory(target):
+            created = create_from_checkpoint(
+                target,
+                chunks,
+                base,
+                state.redo_chunks() if state is not None else None,
+                _end_position_getter(state) if state is not None else lambda: (base.lsn, base.time_us),
+                share=share,
+                progress=progress.add,
+                root=key.root,
+                reencrypt=key.reencrypt,
+                origin=source,
+            )
         write_guards(DataDir(target), key.root, guards)
         finish_restored_dir(DataDir(target), created.cluster_id, name, password, key)
         progress.finish()

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.backup.history import TimeNotRetainedError
 from aurora_mysql.backup.survey import list_damage
 from aurora_mysql.backup.times import format_instant, parse_instant
 from aurora_mysql.cluster.commands.bucket import add_bucket_options, has_bucket_options, to_backend
@@ -21,6 +22,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.storage.checkpoints.store import CheckpointStore
 
 #: This module loads DuckDB, which the other commands don't need.
 _VERIFICATION_MODULE = "aurora_mysql.cluster.commands.restored_state"
@@ -50,11 +52,13 @@ class BackupVerifyCommand:
         began_s, verification = time.monotonic(), importlib.import_module(_VERIFICATION_MODULE)
         is_latest = options.to is None or options.to.strip().lower() == "now"
         until_us = None if is_latest else parse_instant(options.to, time.time_ns() // 1000)
-        backend, moved_key = self._find_bucket(options)
+        backend, moved_key, problems = self._find_bucket(options)
         results: list[dict[str, Any]] = []
         with _make_directory(options.temp_dir) as temporary:
             source = BucketSource(backend, Path(temporary), moved_key)
-            problems = list_damage(source.store, has_archive=source.has_archive)
+            problems += list_damage(source.store, has_archive=source.has_archive)
+            if source.has_lost_settings:
+                problems.append("the bucket has lost recovery.json, which has the settings and the keyrings")
             names = [None if options.snapshot is None else source.find_snapshot(options.snapshot).name]
             names += [one.name for one in source.store.snapshots() if options.all_snapshots and one.name not in names]
             for name in names:
@@ -63,6 +67,8 @@ class BackupVerifyCommand:
                     opened = source.open(name, until_us)
                     with _make_directory(Path(temporary)) as directory:
                         state = verification.verify_state(opened.point, Path(directory), opened.root)
+                except TimeNotRetainedError:
+                    raise
                 except StorageError as error:
                     problems.append(f"{label} can't be restored: {error}")
                     continue
@@ -80,20 +86,24 @@ class BackupVerifyCommand:
             print(f"the backup in {backend.url} is {'damaged' if problems else 'ok'}; took {elapsed_s} s")
         return 1 if problems else 0
 
-    def _find_bucket(self, options: argparse.Namespace) -> tuple[ChunkBackend, str]:
-        """Return the bucket, and a key to try besides the one that its keyring names."""
+    def _find_bucket(self, options: argparse.Namespace) -> tuple[ChunkBackend, str, list[str]]:
+        """Return the bucket, a key to try besides the one that its keyring names, and a conflict with the cluster."""
         if options.source is not None:
-            return to_backend(options.source, options), options.source_key
+            return to_backend(options.source, options), options.source_key, []
         if has_bucket_options(options):
             raise ConfigError("the bucket's options need --from")
         config = self._load_config(options)
-        if not (backend := DataDir(config.data_dir).load().medium).url:
+        directory = DataDir(config.data_dir)
+        state = directory.load()
+        if not (backend := state.medium).url:
             raise ConfigError("this cluster has no bucket: name one with --from, or test a restore with `restore`")
-        return backend, options.source_key or config.encryption_key or config.chunk_store_key
+        summary = CheckpointStore(directory.root / "volume", state.cluster_id, backend=backend).record.read_summary()
+        conflicts = [f"nothing is backed up, because {summary.conflict}"] if summary and summary.conflict else []
+        return backend, options.source_key or config.encryption_key or config.chunk_store_key, conflicts
 
 
 def _make_directory(parent: Path | None) -> tempfile.TemporaryDirectory[str]:
     try:
         return tempfile.TemporaryDirectory(prefix="aurora-verify-", dir=parent)
     except OSError as error:
-        raise ConfigError(f"no directory can be created in {parent or 'the temporary directory'}: {error}") from None
+        raise ConfigError(f"{parent or 'the temporary directory'} can't be used: {error.strerror}") from None

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.backup.history import BackupHistory
-from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, prepare_directory
+from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.reclaim import delete_foreign_objects, find_foreign_objects
 from aurora_mysql.backup.times import format_instant
@@ -105,7 +105,7 @@ class BucketCommands:
         if not foreign.spans and not foreign.checkpoints:
             print("the bucket has no commit that this data directory lacks")
             return 0
-        print(f"another history has {len(foreign.spans)} objects of redo and {len(foreign.checkpoints)} checkpoints")
+        print(f"another history's objects of redo: {len(foreign.spans)}, checkpoints: {len(foreign.checkpoints)}")
         if foreign.last_time_us:
             print(f"it has commits until at least {format_instant(foreign.last_time_us)}")
         if not options.accept_data_loss:
@@ -137,20 +137,20 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     file, recovered, store, point, base = source.file, source.recovered, opened.store, opened.point, opened.point.base
     moved_key = source_key if opened.root else ""
     key = key_for_new_cluster(opened.keyring, opened.root, target, key=options.key or "", source_key=moved_key)
-    prepare_directory(target)
     progress = Progress("restore", len(set(base.all_chunks)), unit="chunks")
-    created = create_from_checkpoint(
-        target,
-        store.chunks,
-        base,
-        point.redo_chunks() if options.snapshot is None else None,
-        lambda: (point.lsn, point.time_us),
-        share=not options.copy,
-        progress=progress.add,
-        root=key.root,
-        reencrypt=key.reencrypt,
-        origin=store,
-    )
+    with filling_directory(target):
+        created = create_from_checkpoint(
+            target,
+            store.chunks,
+            base,
+            point.redo_chunks() if options.snapshot is None else None,
+            lambda: (point.lsn, point.time_us),
+            share=not options.copy,
+            progress=progress.add,
+            root=key.root,
+            reencrypt=key.reencrypt,
+            origin=store,
+        )
     progress.finish()
     if options.no_guards:
         recovered = RecoveredState(recovered.guards.drop_all(), password=recovered.password)

@@ -22,8 +22,8 @@ def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
     return {"state": "unavailable" if outages else "degraded" if problems else "ok", "problems": problems}
 
 
-def list_archive_problems(archive: Mapping[str, Any] | None) -> list[str]:
-    """Return the problems of the `archive` object of the volume's status, which an earlier release lacks."""
+def list_archive_problems(archive: Mapping[str, Any]) -> list[str]:
+    """Return the problems of the `archive` object of the volume's status, which is empty for an old release."""
     if not archive:
         return []
     problems = list(archive.get("problems", ()))
@@ -79,6 +79,7 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     yield from (f"copy {copy['id']} is {copy['state']}" for copy in volume["copies"] if copy["state"] != "ok")
     if volume["usage"]["left_bytes"] <= 0:
         yield "the volume has reached its size limit (max_bytes)"
-    yield from list_archive_problems(volume.get("archive"))
-    if lost := volume["chunk_scrub"]["lost"]:
+    yield from list_archive_problems(archive := volume.get("archive") or {})
+    # The checks of a bucket tell whether a lost chunk matters, since an older checkpoint and its redo may replace it.
+    if (lost := volume["chunk_scrub"]["lost"]) and not (archive.get("url") and "problems" in archive):
         yield f"unrecoverable chunks: {lost}"

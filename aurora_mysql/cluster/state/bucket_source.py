@@ -31,6 +31,7 @@ class BucketSource:
     Attributes:
         store: lists the checkpoints and snapshots, without a key.
         has_archive: False for the bucket of a release that wrote only checkpoints and snapshots.
+        has_lost_settings: the bucket lacks recovery.json, although its release has written that file.
 
     Raises:
         AuroraError: the bucket can't be read or has no backups, or the key of its settings is unavailable.
@@ -46,9 +47,10 @@ class BucketSource:
             raise StorageError(f"{backend.url} can't be read: {error}") from error
         if owner is None:
             raise ConfigError(f"{backend.url} has no cluster's backups")
-        self.file, self.has_archive = file or RecoveryFile(owner), file is not None
+        self.file, self.store = file or RecoveryFile(owner), CheckpointStore(self._volume_dir, owner, backend=backend)
+        self.has_archive = file is not None or any(self.store.archive.list_ranges())
+        self.has_lost_settings = file is None and self.has_archive
         self.recovered = self.file.open(moved_key)
-        self.store = CheckpointStore(self._volume_dir, owner, backend=backend)
 
     def find_snapshot(self, text: str) -> Checkpoint:
         """Return the snapshot with this name, or with this identifier of the API. Raises StorageError."""

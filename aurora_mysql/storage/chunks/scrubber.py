@@ -77,8 +77,6 @@ class ChunkScrubber:
             try:
                 if self._is_due():
                     self._run_round()
-                else:  # these may have been uploaded again; the checks of the bucket report the rest
-                    self._stats.lost.clear()
             except (StorageError, OSError) as error:
                 log.warning("chunks can't be checked: %s", error)
 

@@ -12,7 +12,7 @@ from aurora_mysql.backup.coverage import Base, Gap, Loss, find_gaps, find_losses
 from aurora_mysql.backup.history import backup_status, find_in_bucket
 from aurora_mysql.backup.reclaim import delete_foreign_objects, find_foreign_objects
 from aurora_mysql.backup.survey import list_damage
-from aurora_mysql.cluster.commands.health import list_archive_problems
+from aurora_mysql.cluster.commands.health import assess_health, list_archive_problems
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.manager.services.backups.buckets import trim_bucket
 from aurora_mysql.storage.checkpoints.manifests import SNAPSHOTS
@@ -157,6 +157,15 @@ def test_a_restore_skips_a_checkpoint_that_has_lost_a_chunk(cluster, bucket):
     assert cluster.restore(None) == cluster.stamps
     cluster.take_snapshot("sound")
     assert cluster.restore_snapshot("sound") == cluster.stamps
+
+
+@pytest.mark.parametrize(("url", "problems"), [("s3://bucket/path", []), (None, ["unrecoverable chunks: 2"])])
+def test_a_lost_chunk_that_no_restore_from_the_bucket_needs_is_no_problem(url, problems):
+    archive = {"url": url, "lag_s": 0, "problems": []}
+    volume = {"copies": [{"state": "ok"}] * 6, "usage": {"left_bytes": 1}, "chunk_scrub": {"lost": 2}}
+    instances = [{"role": "writer", "state": "available"}]
+    document = {"encryption": {"enabled": False}, "instances": instances, "volume": {**volume, "archive": archive}}
+    assert assess_health(document)["problems"] == problems
 
 
 def test_a_damaged_object_blocks_only_the_restores_that_need_it(cluster, bucket):
