@@ -96,7 +96,9 @@ def _build_release(commit: str, scratch: Path) -> Path:
     subprocess.run(["tar", "-x", "--touch", "-C", source], input=archive.stdout, check=True)
     # Optimizing the crate would take minutes, and no test measures the release's speed.
     (source / ".cargo").mkdir()
-    (source / ".cargo/config.toml").write_text("[profile.release.package.aurora-core]\nopt-level = 0\n")
+    # The release's own way to handle panics would make Cargo compile all dependencies again.
+    profile = '[profile.release]\npanic = "unwind"\n[profile.release.package.aurora-core]\nopt-level = 0\n'
+    (source / ".cargo/config.toml").write_text(profile)
     return _build(source, scratch / "site", CARGO_TARGET_DIR=str(target), CARGO_NET_OFFLINE="false")
 
 
