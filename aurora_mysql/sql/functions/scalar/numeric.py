@@ -42,12 +42,9 @@ def _math_function(name: str, compute: Callable[[float], float], domain: str = "
     @builtin(name, args=(DOUBLE,), returns=types.DOUBLE, sql=sql)
     def evaluate(x: float) -> float | None:
         try:
-            result = compute(x)
+            return compute(x)
         except ValueError:
             return None
-        if math.isinf(result):
-            raise mysql_error(1690, "DOUBLE", f"{name}({x})")
-        return result
 
 
 _math_function("sqrt", math.sqrt, ">= 0")
@@ -56,8 +53,21 @@ _math_function("cos", math.cos)
 _math_function("tan", math.tan)
 _math_function("asin", math.asin, "BETWEEN -1 AND 1")
 _math_function("acos", math.acos, "BETWEEN -1 AND 1")
-_math_function("degrees", math.degrees)
 _math_function("radians", math.radians)
+
+
+@builtin("degrees", args=(DOUBLE,), returns=types.DOUBLE)
+def degrees(x: float) -> float:
+    if math.isinf(result := math.degrees(x)):
+        raise mysql_error(1690, "DOUBLE", f"degrees({x})")
+    return result
+
+
+@degrees.duckdb
+def _degrees_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
+    return evaluate_once(
+        as_double(args[0]), lambda x: f"CASE WHEN abs({x}) > 1e306 THEN my_degrees({x}) ELSE degrees({x}) END"
+    )
 
 
 @builtin("exp", args=(DOUBLE,), returns=types.DOUBLE)
