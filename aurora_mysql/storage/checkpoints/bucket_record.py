@@ -32,7 +32,7 @@ _SUMMARY_KEY, _SCRUB_KEY = f"{_DIRECTORY}/summary.json", f"{_DIRECTORY}/scrub.js
 
 @dataclass(frozen=True, slots=True)
 class BucketSummary:
-    """What the last check has found. The field names are stored.
+    """The summary records the findings of the last check. The field names are stored.
 
     Attributes:
         first_commit_us: the time of the cluster's first commit, while the redo since then is retained; otherwise 0.

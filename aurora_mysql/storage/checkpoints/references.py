@@ -1,4 +1,4 @@
-"""Find everything that a cluster's manifests refer to, for callers that go on to delete the rest.
+"""Find everything that a cluster's manifests refer to, for callers that then delete the rest.
 
 A manifest that can't be read may refer to any chunk, so these functions raise an error instead of leaving it out.
 """

@@ -1,4 +1,4 @@
-"""No value makes a statement fail with error 1815, take unbounded time or memory, or hold up other sessions.
+"""No value makes a statement fail with error 1815, take unbounded time or memory, or delay other sessions.
 
 `scripts/extremes` runs more rounds, with other seeds.
 """
