@@ -11,6 +11,7 @@ import pytest
 pytest_plugins = [
     "tests.support.exhaustive",
     "tests.support.installation",
+    "tests.support.preloaded.plugin",
     "tests.support.skips",
     "tests.support.slowest_files",
     "tests.support.temporary_directories",

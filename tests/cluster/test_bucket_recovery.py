@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -28,7 +27,6 @@ from tests.support.cluster import Cluster, ask_supervisor, wait_for
 from tests.support.console import ConsoleClient, get_administrator_key
 from tests.support.counting_proxy import count_requests
 from tests.support.exhaustive import mark_seeds
-from tests.support.forked_cli import can_fork, run_forked
 from tests.support.marked_load import MarkedLoad, digest
 from tests.support.seaweedfs import WEED, run_seaweedfs
 
@@ -64,8 +62,6 @@ def run_cli(cluster, *arguments):
 
 def run_alone(directory, *arguments):
     """Run a command that knows no configuration file and no other data directory."""
-    if can_fork(arguments):
-        return run_forked(arguments, env=dict(os.environ), cwd=directory, timeout_s=120)
     command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments]
     return subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
 

@@ -8,13 +8,15 @@ import pymysql
 import pytest
 
 from tests.support.machines.fleet import Fleet
+from tests.support.preloaded.plugin import preload
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
 def test_a_client_that_retries_aborts_only_one_writer(tmp_path, monkeypatch):
     monkeypatch.setenv("AURORA_MYSQL_TEST_PANICS", "1")
-    with closing(Fleet(tmp_path, "[failover]\nhang_timeout_s = 4.0\n[cluster]\nreaders = 0\n")) as fleet:
+    config = "[failover]\nhang_timeout_s = 4.0\n[cluster]\nreaders = 0\n"
+    with preload(), closing(Fleet(tmp_path, config)) as fleet:
         fleet.start()
         fleet.query(1, "CREATE DATABASE d")
         fleet.query(1, "CREATE TABLE d.t (v TEXT)")

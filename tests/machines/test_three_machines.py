@@ -28,6 +28,7 @@ from tests.support.machines.drill import Drill, let_clock_jump, set_clock
 from tests.support.machines.fleet import Fleet
 from tests.support.machines.load import Load
 from tests.support.machines.network import CLIENT, address
+from tests.support.preloaded.plugin import preload
 from tests.support.skips import needs_programs
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
@@ -41,9 +42,10 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     with closing(Fleet(tmp_path_factory.mktemp("fleet"), config)) as fleet:
         for number in (1, 2, 3):
             let_clock_jump(fleet[number])
-        fleet[1].begin("--readers", "0")
-        fleet[1].wait_ready()
-        yield fleet
+        with preload(LD_PRELOAD=fleet[1].environment["LD_PRELOAD"]):
+            fleet[1].begin("--readers", "0")
+            fleet[1].wait_ready()
+            yield fleet
 
 
 @pytest.fixture(scope="module")

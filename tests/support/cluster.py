@@ -20,7 +20,6 @@ from typing import Any
 import pymysql
 
 from aurora_mysql.cluster.process.rpc import ControlClient
-from tests.support.forked_cli import can_fork, run_forked
 
 PASSWORD = "pw"
 ROOT = Path(__file__).parents[2]
@@ -121,8 +120,6 @@ class Cluster:
     def cli(self, *arguments: str, timeout_s: float = 120.0) -> subprocess.CompletedProcess[str]:
         arguments = (*arguments, "--data-dir", str(self.data_dir))
         environment = {**os.environ, "PYTHONPATH": str(self._code)}
-        if can_fork(arguments) and (self._code, self._python) == (ROOT, sys.executable):
-            return run_forked(arguments, env=environment, cwd=self.data_dir, timeout_s=timeout_s)
         command = [self._python, "-m", "aurora_mysql.cluster.cli", *arguments]
         return subprocess.run(
             command, capture_output=True, text=True, env=environment, timeout=timeout_s, cwd=self.data_dir

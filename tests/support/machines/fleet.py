@@ -35,9 +35,7 @@ class Host:
 
     def _command(self, *arguments: str) -> dict[str, Any]:
         where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
-        command = self._network.command(
-            self.number, sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where
-        )
+        command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where]
         if self.hosts_file is not None:  # use a private mount namespace
             script = 'mount --bind "$0" /etc/hosts && exec "$@"'
             command = ["unshare", "--mount", "sh", "-c", script, str(self.hosts_file), *command]
@@ -48,7 +46,7 @@ class Host:
         """Start the supervisor without waiting for it."""
         if self.process is not None:
             self.process.wait(60)
-        with self._output.open("wb") as output:
+        with self._output.open("wb") as output, self._network.inside(self.number):
             self.process = subprocess.Popen(**self._command("start", *arguments), stdout=output, stderr=output)
 
     def output(self) -> str:
@@ -60,7 +58,8 @@ class Host:
         assert self.process.poll() is None, self.output()
 
     def cli(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(**self._command(*arguments), capture_output=True, text=True, timeout=90)
+        with self._network.inside(self.number):
+            return subprocess.run(**self._command(*arguments), capture_output=True, text=True, timeout=90)
 
     def run(self, *arguments: str) -> str:
         done = self.cli(*arguments)

@@ -12,17 +12,21 @@
 static int (*real)(clockid_t, struct timespec *);
 static const volatile int64_t *ahead_s;
 
-__attribute__((constructor)) static void begin(void) {
-    int file = open(getenv("JUMPING_CLOCK"), O_RDONLY);
-    ahead_s = mmap(NULL, sizeof *ahead_s, PROT_READ, MAP_SHARED, file, 0);
-    if (ahead_s == MAP_FAILED) abort();
+/* A fork of a preloaded process gets the variable only after this library has been loaded. */
+static void map_clock(void) {
+    const char *path = getenv("JUMPING_CLOCK");
+    if (!path) return;
+    int file = open(path, O_RDONLY);
+    void *mapped = mmap(NULL, sizeof *ahead_s, PROT_READ, MAP_SHARED, file, 0);
+    if (mapped == MAP_FAILED) abort();
     close(file);
-    real = dlsym(RTLD_NEXT, "clock_gettime");
+    ahead_s = mapped;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
-    if (!real) begin();
+    if (!real) real = dlsym(RTLD_NEXT, "clock_gettime");
+    if (!ahead_s) map_clock();
     int failed = real(clock, now);
-    if (!failed && clock == CLOCK_REALTIME) now->tv_sec += *ahead_s;
+    if (!failed && ahead_s && clock == CLOCK_REALTIME) now->tv_sec += *ahead_s;
     return failed;
 }
