@@ -13,6 +13,7 @@ import asyncio
 import contextlib
 import datetime
 import fcntl
+import fcntl
 import ipaddress
 import logging
 import os
@@ -20,7 +21,7 @@ import secrets
 import socket
 import ssl
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -156,20 +157,38 @@ def ensure_secret_file(path: Path, make: Callable[[], bytes]) -> Path:
     """
     if path.exists():
         return path
-    temporary = path.with_name(f"{path.name}.{secrets.token_hex(6)}")
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
-        try:
-            with os.fdopen(descriptor, "wb") as file:
-                file.write(make())
-            with contextlib.suppress(FileExistsError):  # another instance won the race; use its file
-                os.link(temporary, path)
-        finally:
-            temporary.unlink()
+        with _lock_directory(path.parent):
+            if not path.exists():
+                _create_secret_file(path, make())
     except OSError as exc:
         raise ConfigError(f"key file can't be written: {path}: {exc}") from exc
     return path
+
+
+@contextlib.contextmanager
+def _lock_directory(directory: Path) -> Iterator[None]:
+    """Make the instances of a new cluster wait for each other, because an RSA key costs each a fifth of a second."""
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        with contextlib.suppress(OSError):  # NFS can't lock a directory, and the lock only saves time
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _create_secret_file(path: Path, content: bytes) -> None:
+    temporary = path.with_name(f"{path.name}.{secrets.token_hex(6)}")
+    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    try:
+        with os.fdopen(descriptor, "wb") as file:
+            file.write(content)
+        with contextlib.suppress(FileExistsError):  # another instance won the race; use its file
+            os.link(temporary, path)
+    finally:
+        temporary.unlink()
 
 
 def _private_pem(key: rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey, password: bytes | None) -> bytes:
@@ -218,12 +237,15 @@ class LoginKey:
             lambda: _private_pem(rsa.generate_private_key(public_exponent=65537, key_size=2048), password),
         )
         try:
-            key = serialization.load_pem_private_key(path.read_bytes(), password)
+            # OpenSSL's test of the primes takes a tenth of a second. The trial below finds a damaged key too.
+            key = serialization.load_pem_private_key(path.read_bytes(), password, unsafe_skip_rsa_key_validation=True)
         except (OSError, ValueError, TypeError) as exc:
             raise ConfigError(f"login key can't be read: {path}: {exc}") from exc
         if not isinstance(key, rsa.RSAPrivateKey):
             raise ConfigError(f"login key is not an RSA key: {path}")
         self._key = key
+        if self.decrypt(self.encrypt(b"trial")) != b"trial":
+            raise ConfigError(f"login key is damaged: {path}")
         self.public_pem = key.public_key().public_bytes(
             serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
         )

@@ -45,7 +45,8 @@ class GarbageCollector:
 
     def start(self) -> None:
         """Freeze the objects created during startup and begin scheduling collections."""
-        self._collect_all()
+        # The fork server's frozen objects are all alive. Collecting them again would copy the pages that they share.
+        self._collect_and_freeze()
         gc.set_threshold(*_GC_THRESHOLDS)
         gc.callbacks.append(self._on_collection)
         self._is_started = True
@@ -84,6 +85,9 @@ class GarbageCollector:
 
     def _collect_all(self) -> None:
         gc.unfreeze()
+        self._collect_and_freeze()
+
+    def _collect_and_freeze(self) -> None:
         gc.collect()
         gc.freeze()
         self._alive, self._frozen_estimate = gc.get_freeze_count(), 0

@@ -295,7 +295,7 @@ class Instance(InstanceContext):
         watch_iam_settings(self)
         self._postgresql = None if postgresql is None else postgresql.start(self, executor)
         await self._routing.start(self._postgresql)
-        self.garbage_collector.start()  # takes 100 ms, so do it before clients connect
+        self.garbage_collector.start()  # collects once, so do it before clients connect
         self._status = "available"
         self.stall_detector.serving = True
 

@@ -12,6 +12,7 @@ from functools import cache
 from typing import Any, TypeVar
 
 import duckdb
+from duckdb import sqltypes
 
 from aurora_mysql.errors import mysql_error
 
@@ -65,9 +66,18 @@ def install(connection: duckdb.DuckDBPyConnection) -> None:
         wrapper = function if nulls else _strict(checked, len(parameters or ()))
         if parameters is None:
             wrapper = _variadic(checked if nulls else _all_present(checked))
-        connection.create_function(name, wrapper, parameters, result, null_handling="special", side_effects=volatile)
-    for name, function, types, result in VECTOR_FUNCTIONS:
-        connection.create_function(name, function, types, result, type="arrow", null_handling="special")
+        types = None if parameters is None else list(map(_find_type, parameters))
+        connection.create_function(
+            name, wrapper, types, _find_type(result), null_handling="special", side_effects=volatile
+        )
+    for name, function, parameters, result in VECTOR_FUNCTIONS:
+        types = list(map(_find_type, parameters))
+        connection.create_function(name, function, types, _find_type(result), type="arrow", null_handling="special")
+
+
+def _find_type(name: str) -> Any:
+    """Return DuckDB's object for a simple type, or else `name`. Parsing every name would double the time to install."""
+    return getattr(sqltypes, name, name)
 
 
 def _report_overflow(function: Callable[..., Any]) -> Callable[..., Any]:
