@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from operator import itemgetter
 from typing import Any
 
 #: A node has its type, such as "VAR", under "node", and its fields under their names. Fields are nodes, lists,
@@ -27,7 +28,7 @@ _BOOL = 16
 
 def parse_tree(text: str) -> Node:
     """Return the tree's root. PostgreSQL wraps lines inside names, so they are reliable only up to white space."""
-    tokens = (match[0] for match in _TOKEN.finditer(text))
+    tokens = map(itemgetter(0), _TOKEN.finditer(text))
     next(tokens)
     return _read_node(tokens)
 

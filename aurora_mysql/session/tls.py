@@ -13,7 +13,6 @@ import asyncio
 import contextlib
 import datetime
 import fcntl
-import fcntl
 import ipaddress
 import logging
 import os

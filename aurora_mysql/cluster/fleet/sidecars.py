@@ -61,7 +61,7 @@ class Sidecar:
         process = self._process
         if process is not None:
             if self._stopped_checks or time.monotonic() >= self._next_check_s:
-                self._stopped_checks = self._stopped_checks + 1 if process.activity().stopped else 0
+                self._stopped_checks = self._stopped_checks + 1 if process.is_stopped() else 0
                 self._next_check_s = time.monotonic() + _CHECK_INTERVAL_S
             if process.exited.is_set() or self._stopped_checks > _MAX_STOPPED_CHECKS:
                 log.warning("%s (pid %d) has exited or is stopped", self._name, process.pid)

@@ -72,6 +72,11 @@ class InstanceProcess:
             with contextlib.suppress(ProcessLookupError):
                 send_signal(self._pidfd, number)
 
+    def is_stopped(self) -> bool:
+        """Return whether a signal or a debugger has stopped the process. This costs far less than :meth:`activity`."""
+        stat = _read_stat(f"/proc/{self.pid}/stat")
+        return stat is not None and stat[0] in "Tt"
+
     def activity(self) -> Activity:
         """Sample the process's scheduling state from proc(5). A process that has exited shows no activity."""
         loop, threads = _read_stat(f"/proc/{self.pid}/task/{self.pid}/stat"), f"/proc/{self.pid}/task"

@@ -154,7 +154,7 @@ class RouterMonitor:
         """Return when the process has exited, was killed because a signal had stopped it, or is to be replaced."""
         stopped_checks = 0
         while not (process.exited.is_set() or self._should_replace):
-            stopped_checks = stopped_checks + 1 if process.activity().stopped else 0
+            stopped_checks = stopped_checks + 1 if process.is_stopped() else 0
             if stopped_checks > _MAX_STOPPED_CHECKS:
                 log.warning("the router (pid %d) is stopped; killing it", process.pid)
                 await _kill(process)

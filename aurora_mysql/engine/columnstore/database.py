@@ -133,6 +133,9 @@ class ColumnStore:
         """The applier's connection."""
         return self._root
 
+    def _execute_cached(self, sql: str, parameters: Sequence[object]) -> duckdb.DuckDBPyConnection:
+        return self._root.execute(parse_cached(self._root, sql), parameters)
+
     def roll_back(self) -> None:
         """End the applier's transaction, if it has one. A failed BEGIN may leave one, and a failed COMMIT does not."""
         with suppress(duckdb.TransactionException):
@@ -142,15 +145,15 @@ class ColumnStore:
         return int(self._root.execute("SELECT lsn FROM vol.main.aurora_applied").fetchall()[0][0])
 
     def meta(self, key: str) -> bytes | None:
-        rows = self._root.execute("SELECT v FROM vol.main.aurora_meta WHERE k = $1", [key]).fetchall()
+        rows = self._execute_cached("SELECT v FROM vol.main.aurora_meta WHERE k = $1", [key]).fetchall()
         return bytes(rows[0][0]) if rows else None
 
     def put_meta(self, entries: Mapping[str, bytes]) -> None:
         """Store metadata entries in the applier's open transaction."""
         placeholders = ", ".join(f"${number}" for number in range(1, len(entries) + 1))
         rows = ", ".join(f"(${number}, ${number + 1})" for number in range(1, 2 * len(entries), 2))
-        self._root.execute(f"DELETE FROM vol.main.aurora_meta WHERE k IN ({placeholders})", list(entries))
-        self._root.execute(f"INSERT INTO vol.main.aurora_meta VALUES {rows}", list(chain(*entries.items())))
+        self._execute_cached(f"DELETE FROM vol.main.aurora_meta WHERE k IN ({placeholders})", list(entries))
+        self._execute_cached(f"INSERT INTO vol.main.aurora_meta VALUES {rows}", list(chain(*entries.items())))
 
     def catalog(self) -> Catalog:
         blob = self.meta("catalog")
@@ -170,16 +173,19 @@ class ColumnStore:
     def add_catalog_change(self, delta: CatalogDelta, version: int) -> None:
         """Store only the delta that led to catalog `version`, in the applier's open transaction."""
         change = [f"{_CATALOG_DELTA_PREFIX}{version:020}", encode_delta(delta)]
-        self._root.execute("INSERT INTO vol.main.aurora_meta VALUES ($1, $2)", change)
+        self._execute_cached("INSERT INTO vol.main.aurora_meta VALUES ($1, $2)", change)
 
     def unevictable_bytes(self) -> int:
         """Return the memory of indexes and rows that only a checkpoint can free. Call on the applier thread."""
         sql = "SELECT sum(memory_usage_bytes) FROM duckdb_memory() WHERE tag IN ('ART_INDEX', 'IN_MEMORY_TABLE')"
-        rows = self.memory.run_repeatable(lambda: self._stats_cursor.execute(sql).fetchall())
+        cursor = self._stats_cursor
+        rows = self.memory.run_repeatable(lambda: cursor.execute(parse_cached(cursor, sql)).fetchall())
         return int(rows[0][0])
 
     def has_headroom(self, indexes: int) -> bool:
         """Return True if a COMMIT that changes that many `indexes` fits the limit. Call on the applier thread."""
+        if not self.memory.has_headroom(0, indexes):
+            return False  # without the query, which takes milliseconds
         sql = "SELECT sum(memory_usage_bytes + temporary_storage_bytes) FROM duckdb_memory() WHERE tag <> 'BASE_TABLE'"
         ((used_bytes,),) = self._stats_cursor.execute(parse_cached(self._stats_cursor, sql)).fetchall()
         return self.memory.has_headroom(used_bytes, indexes)

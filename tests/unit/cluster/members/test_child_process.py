@@ -15,7 +15,7 @@ from aurora_mysql.cluster.members.failover import HangDetector, Verdict
 
 def wait_stopped(process: InstanceProcess, wanted: bool) -> None:
     deadline = time.monotonic() + 10
-    while process.activity().stopped != wanted:
+    while (process.activity().stopped, process.is_stopped()) != (wanted, wanted):
         assert time.monotonic() < deadline, f"stopped never became {wanted}"
         os.sched_yield()
 
