@@ -26,10 +26,9 @@ from tests.rig.ways.executors import differing_executors
 from tests.rig.ways.sessions import EXECUTION_PATHS, ExecutionPath, open_paths, with_parameters
 from tests.support.cluster import PASSWORD, Cluster
 
-#: test_cases covers the first path, which sends each statement once as text.
-OTHER_PATHS = list(EXECUTION_PATHS)[1:]
-#: The paths among which files and constant queries are divided. "routing" takes half of the files of "reader".
-ROTATION = [name for name in OTHER_PATHS if name != "routing"]
+#: The paths among which files and constant queries are divided. "routing" takes half of the files of "reader". Each of
+#: them commits a write's first execution, which test_cases.py rolls back. That test also does the repeating of "known".
+ROTATION = ["text", "prepared", "own_rows", "reader", "duckdb"]
 #: The files that matter most for a path, and therefore always run on it.
 FILES_FOR_PATH = {
     "known": ("applications/settings_again", "mysql/kept_plans", "mysql/one_answer"),
@@ -65,7 +64,7 @@ def runs_on_path(statement: Statement, way: str) -> bool:
     The thousands of constant queries are divided among the paths. `scripts/compare --golden --way` sends all of them.
     """
     selected = ROTATION[statement.number % len(ROTATION)]
-    return not is_constant(statement.sql) or selected == ("reader" if way == "routing" else way)
+    return not is_constant(statement.sql) or selected == {"routing": "reader", "known": "text"}.get(way, way)
 
 
 @pytest.fixture(scope="module")
@@ -92,7 +91,7 @@ def ways(cluster: Cluster) -> Iterator[dict[str, ExecutionPath]]:
             id=f"{name}-{golden.theme_name(path)}",
             marks=() if runs_by_default(path, name) else pytest.mark.exhaustive,
         )
-        for name in OTHER_PATHS
+        for name in EXECUTION_PATHS
         for path in golden.themes()
     ],
 )

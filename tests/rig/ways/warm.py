@@ -41,14 +41,23 @@ class _Execution(NamedTuple):
 class WarmPath(CachedPath):
     """Answers with a statement's warm execution. `sent` and `native` count the statements by their first keyword.
 
-    A write is first repeated in transactions that are rolled back, if that consumes no generated ids.
+    A write is first repeated in transactions that are rolled back, if that consumes no generated ids. `cold_answers`
+    has the answer of each statement's first execution.
     """
 
     def __init__(self, server: LocalServer) -> None:
         Session.__init__(self, f"127.0.0.1:{server.port}", "admin", "")
         self._server = server
         self.sent, self.native = Counter[str](), Counter[str]()
+        self.cold_answers: list[Observation] = []
+        self._first_answer: Observation | None = None
         self._begin()
+
+    def run(self, sql: str) -> Observation:
+        self._first_answer = None
+        answer = super().run(sql)
+        self.cold_answers.append(self._first_answer or answer)
+        return answer
 
     def _send(self, sql: str) -> Observation:
         return self._send_warm(sql, partial(self._send_unchanged, sql))
@@ -84,6 +93,7 @@ class WarmPath(CachedPath):
     def _measure(self, send: Callable[[], Observation]) -> _Execution:
         native_before, before = self._server.call(self._read_counts)
         answer = send()
+        self._first_answer = self._first_answer or answer
         native_after, after = self._server.call(self._read_counts)
         return _Execution(answer, native_after > native_before, {name for name in after if after[name] > before[name]})
 
