@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.new_interpreters]
 
 
 def test_write_to_the_cluster_endpoint_read_from_the_reader_endpoint(cluster: Cluster) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -13,7 +14,7 @@ import boto3
 import pytest
 from moto.server import ThreadedMotoServer
 
-from tests.support.cluster import ROOT, Cluster, wait_for
+from tests.support.cluster import Cluster, wait_for
 from tests.support.planted_values import Planted, Watcher
 
 pytestmark = pytest.mark.cluster
@@ -38,7 +39,7 @@ def run_cli(*arguments: str) -> subprocess.CompletedProcess[str]:
         [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments],
         capture_output=True,
         text=True,
-        env={"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin"},
+        env={name: value for name, value in os.environ.items() if not name.startswith("AWS_")},
         timeout=60,
     )
 

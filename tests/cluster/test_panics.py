@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.postgresql import Endpoint
+from tests.support.preloaded.plugin import preload
 from tests.support.skips import require_postgresql
 
 pytestmark = pytest.mark.cluster
@@ -30,7 +31,8 @@ def cluster(tmp_path_factory):
     with closing(Cluster(tmp_path_factory.mktemp("panics"), readers=1, config=config)) as cluster:
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("AURORA_MYSQL_TEST_PANICS", "1")
-            cluster.start()
+            with preload():
+                cluster.start()
         cluster.query("CREATE DATABASE d")
         cluster.query("CREATE TABLE d.t (id INT PRIMARY KEY, v VARCHAR(40))")
         yield cluster

@@ -104,6 +104,7 @@ def test_max_connections(tmp_path: Path) -> None:
         cluster.connect(user="app", password="").close()
 
 
+@pytest.mark.new_interpreters  # the preloaded process would start children outside the control group
 def test_thread_exhaustion(tmp_path: Path) -> None:
     long = "SELECT " + ", ".join(["1"] * 1000)
     with checked_cluster(tmp_path, "[volume]\nsegment_bytes = 1048576\ncheckpoint_interval_s = 1.0\n") as cluster:

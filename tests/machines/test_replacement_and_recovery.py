@@ -21,8 +21,9 @@ import pytest
 
 from aurora_mysql.network import certificates
 from tests.support.cluster import wait_for
-from tests.support.machines.fleet import Fleet, Host
+from tests.support.machines.fleet import Fleet, Host, build_hosts_prefix
 from tests.support.machines.network import address
+from tests.support.preloaded.plugin import preload
 
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
@@ -35,7 +36,8 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     (directory / "hosts").write_text(f"127.0.0.1 localhost\n{address(1)} db1.test\n{address(2)} db2\n")
     key = directory / "cluster.key"
     subprocess.run([sys.executable, "-m", "aurora_mysql.cluster.cli", "key", "create", str(key)], check=True)
-    with closing(Fleet(directory, "[volume]\ncheckpoint_interval_s = 5")) as fleet:
+    config = "[volume]\ncheckpoint_interval_s = 5"
+    with preload(*build_hosts_prefix(directory / "hosts")), closing(Fleet(directory, config)) as fleet:
         for number in (1, 2, 3):
             fleet[number].hosts_file = directory / "hosts"
         fleet[1].run("init", "--address", "DB1.test", "--readers", "1", "--key", f"local:{key}")

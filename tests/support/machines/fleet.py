@@ -22,6 +22,11 @@ PORTS = {"cluster": 3306, "reader": 3307, "routing": 3308}
 _BAD_LINE = re.compile(r"^\S+ ERROR |Traceback")
 
 
+def build_hosts_prefix(hosts_file: Path) -> list[str]:
+    """Return a command that runs another with its own /etc/hosts, in a private mount namespace."""
+    return ["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts_file)]
+
+
 class Host:
     """One machine. `environment` is added to that of its processes, and `hosts_file` is their /etc/hosts."""
 
@@ -36,9 +41,8 @@ class Host:
     def _command(self, *arguments: str) -> dict[str, Any]:
         where = ("--config", str(self._config), "--data-dir", str(self.data_dir))
         command = [sys.executable, "-m", "aurora_mysql.cluster.cli", *arguments, *where]
-        if self.hosts_file is not None:  # use a private mount namespace
-            script = 'mount --bind "$0" /etc/hosts && exec "$@"'
-            command = ["unshare", "--mount", "sh", "-c", script, str(self.hosts_file), *command]
+        if self.hosts_file is not None:
+            command = [*build_hosts_prefix(self.hosts_file), *command]
         environment = {**os.environ, "AURORA_MYSQL_ADMIN_PASSWORD": PASSWORD, "PYTHONPATH": str(ROOT)}
         return {"args": command, "env": {**environment, **self.environment}}
 

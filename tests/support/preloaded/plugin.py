@@ -23,20 +23,22 @@ _connections: list[popen.Connection] = []
 
 
 @contextmanager
-def preload(**variables: str) -> Iterator[None]:
-    """Provide a preloaded process for the current environment with additional `variables`. It starts on first use."""
+def preload(*prefix: str, **variables: str) -> Iterator[None]:
+    """Provide a preloaded process for the current environment with additional `variables`. It starts on first use.
+
+    `prefix` is a command that runs another, such as ``unshare --mount``. All forks share what it has set up.
+    """
     environment, servers = {**os.environ, **variables}, []
 
     def connect() -> socket.socket:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        command = [sys.executable, "-m", "tests.support.preloaded.server", _TITLE_SPACE]
-        # OpenBLAS is unused, and its threads would make fork() unsafe.
-        options = {"stdin": theirs, "cwd": ROOT, "env": {"OPENBLAS_NUM_THREADS": "1", **environment}}
+        command = [*prefix, sys.executable, "-m", "tests.support.preloaded.server", _TITLE_SPACE]
+        options = {"stdin": theirs, "cwd": ROOT, "env": environment}
         with theirs:
             servers.append(subprocess.Popen(["sh", "-c", _RAISE_STACK_LIMIT, "sh", *command], **options))
         return ours
 
-    _connections.append(connection := popen.Connection(connect, environment))
+    _connections.append(connection := popen.Connection(connect, environment, prefix))
     try:
         yield
     finally:

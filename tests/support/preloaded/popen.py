@@ -27,16 +27,25 @@ _UNSUPPORTED_OPTIONS = ("executable", "preexec_fn", "pass_fds", "shell", "uid", 
 class Connection:
     """The connection to a preloaded process, which must be a descendant of this process.
 
-    `connect` is called for the first fork. `environment` is the one with which the preloaded process starts.
+    `connect` is called for the first fork. The preloaded process starts with `environment`, and through the command
+    `prefix`. It serves the commands that have the same prefix.
     """
 
-    def __init__(self, connect: Callable[[], socket.socket], environment: Mapping[str, str]) -> None:
-        self._connect, self._socket = connect, None
+    def __init__(
+        self, connect: Callable[[], socket.socket], environment: Mapping[str, str], prefix: Sequence[str] = ()
+    ) -> None:
+        self._connect, self._socket, self.prefix = connect, None, list(prefix)
         self._startup_variables = select_startup_variables(environment)
         self._lock, self._pid = threading.Lock(), os.getpid()
 
-    def can_reproduce(self, environment: Mapping[str, str]) -> bool:
-        return os.getpid() == self._pid and select_startup_variables(environment) == self._startup_variables
+    def can_run(self, command: Any, environment: Mapping[str, str]) -> bool:
+        return (
+            os.getpid() == self._pid
+            and isinstance(command, list | tuple)
+            and list(command[: len(self.prefix)]) == self.prefix
+            and find_module(command[len(self.prefix) :]) is not None
+            and select_startup_variables(environment) == self._startup_variables
+        )
 
     def fork(self, request: dict[str, Any], streams: list[int]) -> int:
         """Return the pid of a new child of this process."""
@@ -71,12 +80,11 @@ class ForkingPopen(_ORIGINAL):
     def _execute_child(self, *arguments: Any) -> None:
         options = _SIGNATURE.bind(self, *arguments).arguments
         environment = dict(os.environ if options["env"] is None else options["env"])
-        connection = next((one for one in self.connections if one.can_reproduce(environment)), None)
+        connection = next((one for one in self.connections if one.can_run(options["args"], environment)), None)
         pipes = [options[name] for name in ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")]
         streams = [number if end == -1 else end for number, end in enumerate((pipes[0], pipes[3], pipes[5]))]
         if (
             connection is None
-            or find_module(options["args"]) is None
             or any(options[name] not in (None, False, ()) for name in _UNSUPPORTED_OPTIONS)
             or (options["umask"], options["process_group"]) != (-1, -1)
             or not os.path.isdir(cwd := options["cwd"] or Path("/proc/self/cwd").readlink())  # noqa: PTH112
@@ -84,7 +92,7 @@ class ForkingPopen(_ORIGINAL):
             super()._execute_child(*arguments)
             return
         request = {
-            "command": [os.fspath(word) for word in options["args"]],
+            "command": [os.fspath(word) for word in options["args"][len(connection.prefix) :]],
             "environment": {name: os.fspath(value) for name, value in environment.items()},
             "cwd": str(Path(cwd).absolute()),
             "new_session": options["start_new_session"],

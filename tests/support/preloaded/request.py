@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -26,9 +26,9 @@ MODULES = (
 _STARTUP_PREFIXES = ("LD_", "LC_", "LANG", "MALLOC_", "PYTHON", "AURORA_MYSQL_TEST_PANICS")
 
 
-def find_module(command: Any) -> tuple[str, list[str]] | None:
+def find_module(command: Sequence[Any]) -> tuple[str, list[str]] | None:
     """Return the preloaded module that `command` runs and the module's arguments, or None for any other command."""
-    if not isinstance(command, list | tuple) or not command or os.fspath(command[0]) != sys.executable:
+    if not command or os.fspath(command[0]) != sys.executable:
         return None
     words = [os.fspath(word) for word in command[1:]]
     match words[1:] if words[:1] == ["-P"] else words:
