@@ -152,7 +152,7 @@ def test_no_read_is_stale_and_no_write_is_repeated_through_failovers(cluster, co
     stop, numbers, acknowledged, reads = threading.Event(), itertools.count(1), [], []
 
     def write(run):
-        while not stop.is_set():
+        while not stop.wait(0.002):
             try:
                 run(f"INSERT INTO shop.item (n) VALUES ({(number := next(numbers))})")
                 acknowledged.append(number)
@@ -160,7 +160,7 @@ def test_no_read_is_stale_and_no_write_is_repeated_through_failovers(cluster, co
                 assert error.args[0] == 1180  # a repeated statement would fail with 1062
 
     def read(run):
-        while not stop.is_set():
+        while not stop.wait(0.002):
             for number in acknowledged[-1:]:
                 assert run(f"SELECT n FROM shop.item WHERE n = {number}") == ((number,),)
                 reads.append(number)

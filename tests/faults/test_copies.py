@@ -89,7 +89,7 @@ def test_a_copy_is_replaced_under_load(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, readers=1)
     try:
         cluster.start()
-        ledger = Ledger(cluster.connect, workers=4)
+        ledger = Ledger(cluster.connect, workers=4, pace_s=0.02)
         ledger.create()
         ledger.start()
         ledger.wait_for_commit_after(time.monotonic(), 20)

@@ -27,7 +27,7 @@ def test_failed_and_slow_disks_cause_no_client_errors(tmp_path: Path) -> None:
 
         wait_for(all_ok, 30, "every copy to take part")
         assert dict(cluster.query("SHOW VOLUME STATUS"))["Disks"] == "6"
-        ledger = Ledger(cluster.connect, workers=4)
+        ledger = Ledger(cluster.connect, workers=4, pace_s=0.02)
         ledger.create()
         ledger.start()
         cluster.query("ALTER SYSTEM SIMULATE 100 PERCENT DISK FAILURE IN DISK 0 FOR INTERVAL 3 SECOND")

@@ -63,7 +63,7 @@ def keep_writing(cluster: Cluster, seed: int):
         while not stop.wait(0.01):
             try:
                 with cluster.connect(autocommit=True) as session:
-                    while not stop.is_set():
+                    while not stop.wait(0.02):
                         keys = ", ".join(map(str, rng.sample(range(ROWS), 100)))
                         commits.append(session.query(f"UPDATE d.t SET k = {rng.randrange(200)} WHERE id IN ({keys})"))
             except pymysql.OperationalError as error:

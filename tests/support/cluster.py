@@ -23,6 +23,7 @@ from aurora_mysql.cluster.process.rpc import ControlClient
 
 PASSWORD = "pw"
 ROOT = Path(__file__).parents[2]
+_POLL_S, _MAX_POLL_S = 0.02, 0.25
 
 #: Log lines that fail a test unless it expects them. Warnings are allowed.
 _BAD_LINE = re.compile(r"^\S+ ERROR |Traceback")
@@ -281,12 +282,18 @@ def _is_running(pid: int) -> bool:
         return False
 
 
-def wait_for(condition: Callable[[], Any], timeout_s: float, what: str, *, every_s: float = 0.02) -> Any:
-    """Poll until `condition` is true. Raises AssertionError after `timeout_s`."""
+def wait_for(condition: Callable[[], Any], timeout_s: float, what: str, *, every_s: float = _POLL_S) -> Any:
+    """Poll until `condition` is true. Raises AssertionError after `timeout_s`.
+
+    A slow condition, such as a request for the status, is polled less often, or the polling would occupy a core. An
+    interval below the default is always kept, to catch a short state.
+    """
     deadline_s = time.monotonic() + timeout_s
     while True:
+        began_s = time.monotonic()
         result = condition()
         if result:
             return result
         assert time.monotonic() < deadline_s, f"waited {timeout_s} s for {what}"
-        time.sleep(every_s)
+        spare_s = min(4 * (time.monotonic() - began_s), _MAX_POLL_S) if every_s >= _POLL_S else 0
+        time.sleep(max(every_s, spare_s))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import functools
+import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -15,6 +17,7 @@ import pymysql
 
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.session.tls import LOGIN_KEY_FILE, LoginKey, ensure_secret_file
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -62,9 +65,18 @@ def query(connection: pymysql.Connection, sql: str) -> list[tuple[Any, ...]]:
         return rows
 
 
+@functools.cache
+def generate_login_key() -> bytes:
+    """Return one key for all servers of this process, because generating it takes longer than starting a server."""
+    with tempfile.TemporaryDirectory() as directory:
+        LoginKey(Path(directory))
+        return Path(directory, LOGIN_KEY_FILE).read_bytes()
+
+
 @contextmanager
 def run_local_server(path: Path) -> Iterator[LocalServer]:
     """Run a server on its own thread for the duration of the block."""
+    ensure_secret_file(path / LOGIN_KEY_FILE, generate_login_key)
     started: Future[LocalServer] = Future()
     stop = threading.Event()
 

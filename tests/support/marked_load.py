@@ -45,10 +45,15 @@ def digest(connect: Connect, tables: tuple[str, ...] = ("past.item",)) -> str:
 
 
 class MarkedLoad:
-    """Runs `workers` threads that modify ``past.item``. :meth:`mark` pauses them and records the time and contents."""
+    """Runs `workers` threads that modify ``past.item``. :meth:`mark` pauses them and records the time and contents.
 
-    def __init__(self, connect: Connect, *, workers: int = 3, rows: int = 300, seed: int = 1) -> None:
-        self._connect = connect
+    Each worker waits `pause_s` between transactions, so that the load doesn't occupy a core for a whole test.
+    """
+
+    def __init__(
+        self, connect: Connect, *, workers: int = 3, rows: int = 300, seed: int = 1, pause_s: float = 0.02
+    ) -> None:
+        self._connect, self._pause_s = connect, pause_s
         self._workers, self._rows, self._seed = workers, rows, seed
         self._gates = [threading.Lock() for _ in range(workers)]
         self._stop = threading.Event()
@@ -110,7 +115,7 @@ class MarkedLoad:
     def _work(self, number: int) -> None:
         rng = random.Random(self._seed * 100 + number)
         connection: pymysql.connections.Connection | None = None
-        while not self._stop.is_set():
+        while not self._stop.wait(self._pause_s):
             with self._gates[number]:
                 try:
                     connection = connection or self._connect()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import random
 import string
 import threading
@@ -87,6 +89,21 @@ def _files(roots: Iterable[Path], pattern: str = "**/*") -> Iterator[tuple[Path,
         for path in root.glob(pattern):
             try:
                 if path.is_file():
-                    yield path, path.name.encode() + path.read_bytes()
+                    yield path, path.name.encode() + _read_without_holes(path)
             except OSError:
                 continue
+
+
+def _read_without_holes(path: Path) -> bytes:
+    """Return a file's content, with only the first bytes of each hole. Most of a small cluster's files are holes."""
+    parts, offset = [], 0
+    with path.open("rb", buffering=0) as file:
+        while True:
+            try:
+                start = file.seek(offset, os.SEEK_DATA)
+                offset = file.seek(start, os.SEEK_HOLE)
+            except OSError as error:
+                if error.errno != errno.ENXIO:  # there is no more data
+                    raise
+                return b"".join(parts)
+            parts += [os.pread(file.fileno(), offset - start, start), bytes(8)]

@@ -13,7 +13,8 @@ from tests.support.cluster import ROOT
 def find_error_calls() -> Iterator[tuple[str, int, int | None]]:
     """Yield each call's location, error number and argument count (None if the arguments are unpacked)."""
     for path in (*(ROOT / "aurora_mysql").rglob("*.py"), *(ROOT / "replicas").rglob("*.py")):
-        for node in ast.walk(ast.parse(path.read_text())):
+        source = path.read_text()
+        for node in ast.walk(ast.parse(source)) if "mysql_error" in source else ():
             if not isinstance(node, ast.Call) or getattr(node.func, "id", "") != "mysql_error" or not node.args:
                 continue
             given = None if any(isinstance(a, ast.Starred) for a in node.args) else len(node.args) - 1
