@@ -1,38 +1,26 @@
-"""Load the project's pytest plugins, and distribute tests over xdist workers."""
+"""Load the project's pytest plugins."""
 
 from __future__ import annotations
 
 import gc
 import os
-from typing import Any
+from collections.abc import Iterator
 
 import pytest
 
+# OpenBLAS is unused. Its threads would spin at the start of every process, and make fork() unsafe.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
+
 pytest_plugins = [
+    "tests.support.durations",
     "tests.support.exhaustive",
     "tests.support.installation",
     "tests.support.preloaded.plugin",
+    "tests.support.scheduling",
     "tests.support.skips",
-    "tests.support.slowest_files",
     "tests.support.temporary_directories",
     "tests.support.tiers",
 ]
-
-#: The paths in each group run on one worker, one test at a time. The groups start in this order, longest first, and all
-#: other files follow on any worker.
-GROUPS = (
-    # These tests load the machine and measure failure detection, so two of them would make each other miss deadlines.
-    ("tests/machines/", "tests/faults/"),
-    # The files of each of these folders share their servers.
-    ("tests/manager/",),
-    ("tests/postgresql/",),
-)
-#: These files take minutes, so they start before the short ones. Otherwise one worker would finish long after the rest.
-LONG_FILES = ("tests/golden/", "tests/simulation/", "tests/cluster/", "tests/replication/", "tests/migration/")
-
-
-def find_group(nodeid: str) -> int | None:
-    return next((number for number, paths in enumerate(GROUPS) if nodeid.startswith(paths)), None)
 
 
 def pytest_configure() -> None:
@@ -41,30 +29,21 @@ def pytest_configure() -> None:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    def rank(item: pytest.Item) -> tuple[int, bool]:
-        group = find_group(item.nodeid)
-        return len(GROUPS) if group is None else group, not item.nodeid.startswith(LONG_FILES)
-
-    items.sort(key=rank)
-
-
-def pytest_collection_finish() -> None:
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Iterator[None]:
     """Keep the garbage collector from traversing the imported modules and the collected tests again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
+
+
+@pytest.fixture(scope="module", autouse=True)
+def freeze_earlier_objects() -> None:
+    """Let the collections of each file traverse only that file's objects, and make them rare."""
     gc.collect()
     gc.freeze()
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_xdist_make_scheduler(config: pytest.Config, log: Any) -> Any:
-    """With ``--dist loadfile``, give each group to one worker, and each other file to any worker."""
-    if config.getvalue("dist") != "loadfile":
-        return None
-    from xdist.scheduler import LoadFileScheduling  # type: ignore[import-untyped]
-
-    class Scheduling(LoadFileScheduling):  # type: ignore[misc]
-        def _split_scope(self, nodeid: str) -> str:
-            group = find_group(nodeid)
-            return str(super()._split_scope(nodeid)) if group is None else f"group {group}"
-
-    return Scheduling(config, log)
+    gc.set_threshold(20_000, 10, 10)

@@ -1,56 +1,86 @@
 """A pytest plugin: select a tier of tests, and end the run with the features that it didn't test.
 
-Every test belongs to either the default tier or the system tier. A run that names paths runs their tests of both tiers.
+Every test belongs to either the default tier or the system tier. ``--all``, or a run that names paths, runs both.
 """
 
 from __future__ import annotations
 
+import functools
 from collections import defaultdict
+from itertools import accumulate
 from pathlib import Path
 
 import pytest
 
-#: The paths of the system tier, each with the feature that it tests. The longest matching path applies.
+from tests.support.durations import load_durations
+
+#: The paths of the system tier, each with what it tests beyond the default tier. The longest matching path applies.
 SYSTEM = {
-    "tests/clients": "drivers, ORMs and MySQL's client tools",
-    "tests/cluster": "restores, routing, encryption, object stores, logs, metrics and security groups on real clusters",
+    "tests/clients": "more drivers, ORMs and client tools",
+    "tests/cluster": "real clusters under load, buckets, and the data of earlier releases",
     "tests/cluster/test_external_etcd.py": "several machines, regions and etcd",
     "tests/cluster/test_pages.py": "the manual's commands",
     "tests/cluster/test_service.py": "the systemd service",
-    "tests/cluster/test_upgrade.py": "rolling upgrades",
-    "tests/cluster/test_upgrade_from_release.py": "rolling upgrades",
-    "tests/faults": "killed and paused processes, damaged copies, power loss and full disks",
-    "tests/golden/test_execution_paths.py": "the recorded cases on readers, the routing endpoint and other paths",
+    "tests/cluster/test_upgrade_from_release.py": "rolling upgrades from the last release",
+    "tests/faults": "paused processes, power loss, full disks and other faults",
+    "tests/golden": "all recorded cases, on every execution path",
     "tests/machines": "several machines, regions and etcd",
-    "tests/manager": "the API and the web console with real clusters and a browser",
-    "tests/migration": "migration and replication with real MySQL and MariaDB servers",
-    "tests/postgresql": "the PostgreSQL endpoint",
-    "tests/replication": "migration and replication with real MySQL and MariaDB servers",
-    **dict.fromkeys(
-        (
-            "tests/golden/mutations",
-            "tests/unit/sql/executor/test_plan_cycles.py",
-            "tests/unit/sql/native/test_random_statements.py",
-            "tests/unit/sql/lower_rows/test_key_access.py",
-            "tests/unit/sql/lower_rows/test_key_range.py",
-            "tests/unit/sql/lower_rows/test_ordered_scans.py",
-            "tests/unit/sql/parse/test_mixed_lists.py",
-            "tests/unit/sql/parse/test_nested_calls.py",
-        ),
-        "the slowest tests of generated and very large statements",
-    ),
+    "tests/manager": "more of the API, and the web console in a browser",
+    "tests/migration": "more of migration and replication, with MySQL and MariaDB servers",
+    "tests/postgresql": "more of the PostgreSQL endpoint",
+    "tests/replication": "more of migration and replication, with MySQL and MariaDB servers",
+    "tests/simulation": "the long simulations of storage and bucket faults",
+    "tests/unit/test_packaging.py": "building the wheel",
 }
-#: Files below those paths that belong to the default tier, so that it also tests real clusters.
+#: The beginnings of the ids of the tests below those paths that the default tier runs. They use each feature that needs
+#: no root, with real processes and clients.
 SMOKE = (
+    "tests/clients/test_async_drivers.py",
+    "tests/clients/test_load_data.py",
+    "tests/clients/test_orm_application.py",
+    "tests/clients/test_prepared_statements.py",
+    "tests/cluster/test_backtrack.py::test_schema_changes_go_back_and_forward",
     "tests/cluster/test_basic_usage.py",
-    "tests/cluster/test_released_data.py",
-    "tests/cluster/test_stateful.py",
-    "tests/cluster/test_temporary_cluster.py",
+    "tests/cluster/test_encryption.py::test_missing_key_stops_cluster_until_restored",
+    "tests/cluster/test_events.py",
+    "tests/cluster/test_metrics.py",
+    "tests/cluster/test_object_store.py",
+    "tests/cluster/test_query_logs.py",
+    "tests/cluster/test_read_offload.py::test_many_rows_and_prepared_statements",
+    "tests/cluster/test_released_data.py::test_released_data_opens[1cd772d/plain",
+    "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
+    "tests/cluster/test_routing.py::test_a_read_sees_commits_of_other_connections",
+    "tests/cluster/test_routing.py::test_writes_and_locking_reads_run_on_the_writer",
+    "tests/cluster/test_security_groups.py",
+    "tests/cluster/test_temporary_cluster.py::test_reset_undoes_what_a_test_left_behind",
+    "tests/cluster/test_upgrade.py::test_sessions_survive_upgrade[1]",
+    "tests/faults/test_copies.py::test_two_lost_copies_are_repaired_without_client_errors",
+    "tests/faults/test_ledger.py::test_the_writer_dies_or_hangs",
+    "tests/golden/collations",
+    "tests/golden/test_cases.py::test_cases_match_mysql[text-applications/",
+    "tests/golden/transactions/test_scripts.py::test_transaction_script_matches_mysql[isolation-",
+    "tests/golden/transactions/test_scripts.py::test_transaction_script_matches_mysql[locking-",
+    "tests/manager/test_cloudwatch.py",
+    "tests/manager/test_console.py",
+    "tests/manager/test_data_api.py",
+    "tests/manager/test_iam.py",
+    "tests/manager/test_notifications.py",
+    "tests/manager/test_parameter_groups.py",
+    "tests/manager/test_rds_lifecycle.py",
+    "tests/manager/test_secrets.py",
+    "tests/migration/test_migrate.py::test_a_cluster_with_other_databases_stays_writable_for_them",
+    "tests/postgresql/test_copy.py",
+    "tests/postgresql/test_protocol.py",
+    "tests/replication/test_replica.py::test_xa_transactions",
+    "tests/replication/test_source.py::test_accounts_are_replicated_without_their_passwords",
+    "tests/simulation/test_simulator.py::test_guarantees_hold_under_random_faults[0]",
 )
-#: A test with a `skipif` mark depends on the machine, so it belongs to the system tier wherever it is.
+#: Of all other files, the default tier has the fastest, until their stored durations add up to this.
+UNIT_BUDGET_S = 150.0
+SLOW_UNIT_TESTS = "the slower unit tests"
+#: Outside `SMOKE`, a test with a `skipif` mark belongs to the system tier, because it depends on the machine.
 MACHINE_DEPENDENT = "single tests that need root or a program, such as the alert rules and comparisons with live MySQL"
-#: The part of the default tier that ``--quick`` runs. It must take about three minutes on two cores, and need no Python
-#: package outside the `test-quick` extra.
+#: ``--quick`` runs the default tier's tests below these paths. They need only the packages of the `test-quick` extra.
 QUICK = (
     "tests/cluster/test_basic_usage.py",
     "tests/golden/test_cases.py",
@@ -66,68 +96,78 @@ QUICK = (
     "tests/unit/storage/copies",
     "tests/unit/storage/quorum",
 )
-#: ``--quick`` runs every third file of the recorded cases.
-QUICK_CASE_FILE_STEP = 3
+_SMOKE_PATHS = tuple(Path(prefix.partition("::")[0]) for prefix in SMOKE)
+_OPTIONS = {
+    "quick": "run a part of the default tier",
+    "system": "run the system tier instead of the default tier",
+    "all": "run both tiers",
+}
 
 
 def find_system_feature(path: Path) -> str | None:
-    """Return the feature that the file at the relative `path` tests, or None if it is not in the system tier."""
-    if str(path) in SMOKE:
-        return None
+    """Return the feature that the file at the relative `path` tests, or None if `SYSTEM` doesn't have the file."""
     return next((SYSTEM[str(part)] for part in (path, *path.parents) if str(part) in SYSTEM), None)
 
 
+@functools.cache
+def list_slow_unit_files(root: Path) -> frozenset[str]:
+    """Return the files outside `SYSTEM` that don't fit into `UNIT_BUDGET_S`. A new file always fits."""
+    stored = load_durations(root)
+    files = sorted((one.total_s, file) for file, one in stored.items() if find_system_feature(Path(file)) is None)
+    sums_s = accumulate(duration_s for duration_s, _ in files)
+    return frozenset(file for (_, file), sum_s in zip(files, sums_s, strict=True) if sum_s > UNIT_BUDGET_S)
+
+
+@functools.cache
+def _is_system_path(root: Path, path: str) -> bool:
+    return find_system_feature(Path(path)) is not None or path in list_slow_unit_files(root)
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--quick", action="store_true", help="run a part of the default tier in about three minutes")
-    parser.addoption("--system", action="store_true", help="run the system tier instead of the default tier")
+    for name, text in _OPTIONS.items():
+        parser.addoption(f"--{name}", action="store_true", help=text)
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if config.getoption("quick") and config.getoption("system"):
-        raise pytest.UsageError("--quick and --system exclude each other")
-    if missing := [path for path in (*SYSTEM, *SMOKE, *QUICK) if not (config.rootpath / path).exists()]:
+    if sum(map(config.getoption, _OPTIONS)) > 1:
+        raise pytest.UsageError("--quick, --system and --all exclude each other")
+    if missing := [str(path) for path in (*SYSTEM, *_SMOKE_PATHS, *QUICK) if not (config.rootpath / path).exists()]:
         raise pytest.UsageError(f"tests/support/tiers.py lists paths that don't exist: {', '.join(missing)}")
 
 
-def _get_tier(config: pytest.Config) -> str | None:
-    """Return "quick", "system" or "default", or None if the command line names the tests to run."""
-    named = next((tier for tier in ("quick", "system") if config.getoption(tier)), None)
-    return named or (None if config.args_source == pytest.Config.ArgsSource.ARGS else "default")
+def _get_tier(config: pytest.Config) -> str:
+    """Return "quick", "default", "system" or "all"."""
+    named = next((tier for tier in _OPTIONS if config.getoption(tier)), None)
+    return named or ("all" if config.args_source == pytest.Config.ArgsSource.ARGS else "default")
+
+
+def _leads_to(path: Path, wanted: Path) -> bool:
+    return path.is_relative_to(wanted) or wanted.is_relative_to(path)
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Don't import the files of a larger tier, because their dependencies may be missing."""
+    """Don't import the files of a larger tier. That takes time, and their dependencies may be missing."""
     tier = _get_tier(config)
     if tier not in ("quick", "default") or not collection_path.is_relative_to(config.rootpath):
         return None
     path = collection_path.relative_to(config.rootpath)
-    if tier == "quick":
-        is_wanted = any(path.is_relative_to(quick) or Path(quick).is_relative_to(path) for quick in QUICK)
-    else:
-        is_wanted = find_system_feature(path) is None or any(Path(smoke).is_relative_to(path) for smoke in SMOKE)
-    return None if is_wanted else True
+    if tier == "quick" and not any(_leads_to(path, Path(quick)) for quick in QUICK):
+        return True
+    if _is_system_path(config.rootpath, str(path)) and not any(_leads_to(path, smoke) for smoke in _SMOKE_PATHS):
+        return True
+    return None
 
 
 def _is_system_test(item: pytest.Item) -> bool:
-    feature = find_system_feature(item.path.relative_to(item.config.rootpath))
-    return feature is not None or item.get_closest_marker("skipif") is not None
-
-
-def _find_case_file(item: pytest.Item) -> Path | None:
-    """Return the file of recorded cases that `item` comes from, or None if it is another kind of test."""
-    if not item.nodeid.startswith("tests/golden/test_cases.py") or not hasattr(item, "callspec"):
-        return None
-    return item.callspec.params.get("path")
+    if item.nodeid.startswith(SMOKE):
+        return False
+    file = item.nodeid.partition("::")[0]
+    return _is_system_path(item.config.rootpath, file) or item.get_closest_marker("skipif") is not None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    tier = _get_tier(config)
-    if tier is not None:
+    if (tier := _get_tier(config)) != "all":
         items[:] = [item for item in items if _is_system_test(item) == (tier == "system")]
-    if tier == "quick":
-        case_files = sorted(set(filter(None, map(_find_case_file, items))))
-        selected = {None, *case_files[::QUICK_CASE_FILE_STEP]}
-        items[:] = [item for item in items if _find_case_file(item) in selected]
 
 
 @pytest.hookimpl(tryfirst=True, wrapper=True)
@@ -135,16 +175,15 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
     result = yield
     tier, lines = _get_tier(config), []
     if tier in ("quick", "default"):
-        lines.append("`scripts/test --system` tests these features:")
-        lines += [f"  {feature}" for feature in (*dict.fromkeys(SYSTEM.values()), MACHINE_DEPENDENT)]
+        lines.append("`scripts/test --system` adds:")
+        lines += [f"  {feature}" for feature in (*dict.fromkeys(SYSTEM.values()), SLOW_UNIT_TESTS, MACHINE_DEPENDENT)]
     if tier in ("quick", "system"):
-        lines.append("`scripts/test` runs the unit tests, recorded cases and storage simulations.")
+        lines.append("`scripts/test` runs the fast unit tests, and a test of each feature with real processes.")
     skipped_files = defaultdict(set)
     for report in terminalreporter.stats.get("skipped", ()):
         skipped_files[report.longrepr[2].removeprefix("Skipped: ")].add(report.nodeid.partition("::")[0])
     for reason, files in sorted(skipped_files.items()):
-        features = {find_system_feature(Path(file)) or file for file in files}
-        lines += [f"Skipped ({reason}) in:", *(f"  {feature}" for feature in sorted(features))]
+        lines += [f"Skipped ({reason}) in:", *(f"  {file}" for file in sorted(files))]
     if lines:
         terminalreporter.section("not tested")
         terminalreporter.line("\n".join(lines))
