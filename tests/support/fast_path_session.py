@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
-from pathlib import Path
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultColumn
 from tests.support.query_session import rows_in
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 
 _NOT_NULL = 1
 
@@ -62,7 +62,7 @@ def _is_equal_or_wider(fast: ResultColumn, general: ResultColumn) -> bool:
 
 
 def in_session(
-    path: Path, table: Sequence[str], switch: Callable[[bool], None], work: Callable[[Session], Awaitable[None]]
+    table: Sequence[str], switch: Callable[[bool], None], work: Callable[[Session], Awaitable[None]]
 ) -> None:
     """Run `work` in a new session. `table` holds a CREATE TABLE and an INSERT statement."""
 
@@ -73,4 +73,4 @@ def in_session(
         assert isinstance(inserted, int), inserted
         await work(session)
 
-    with_session(path, prepared)
+    with_shared_session(prepared)

@@ -121,22 +121,32 @@ class SchemaSession:
         return [tuple(r[:width]) for r in result.rows]
 
 
+async def open_session(path: Path) -> SchemaSession:
+    """Return a session on a fresh engine that has the database ``d``. The caller closes the engine."""
+    options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
+    engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
+    volume = MemoryVolume()
+    volume.log = engine.become_writer(volume)
+    session = SchemaSession(engine, volume)
+    try:
+        grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
+        delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
+        await engine.commit_schema(session.ctx, delta, ())
+        await session.run("CREATE DATABASE d")
+    except BaseException:
+        await engine.close()
+        raise
+    return session
+
+
 def with_session(path: Path, work: Any) -> Any:
     """Run ``await work(session)`` on a fresh engine that has the database ``d``."""
 
     async def main() -> Any:
-        options = EngineOptions(memory_limit_bytes=256 << 20, core_threads=2)
-        engine = await Engine.open(path, instance_id="instance-1", options=options, bootstrap=bootstrap)
-        volume = MemoryVolume()
-        volume.log = engine.become_writer(volume)
-        session = SchemaSession(engine, volume)
+        session = await open_session(path)
         try:
-            grant = Grant("admin", "%", "", "", frozenset({"ALL PRIVILEGES"}), True)
-            delta = CatalogDelta(users={("admin", "%"): User("admin")}, grants={("admin", "%", "", ""): grant})
-            await engine.commit_schema(session.ctx, delta, ())
-            await session.run("CREATE DATABASE d")
             return await work(session)
         finally:
-            await engine.close()
+            await session.engine.close()
 
     return asyncio.run(main())

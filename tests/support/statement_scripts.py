@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from pathlib import Path
 from typing import Any
 
 from aurora_mysql.errors import MySQLError
@@ -12,7 +11,8 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, Result, ResultSet
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 
 #: (statement, expected): an int is affected rows, a pair (affected, insert id), a list rows, and a str an error number.
 Script = Sequence[tuple[str, Any]]
@@ -39,8 +39,8 @@ async def answer(executor: Executor, session: SchemaSession, sql: str) -> Any:
     return result
 
 
-def run_script(path: Path, script: Script) -> None:
-    """Run `script` on a fresh engine in `path` and compare every answer."""
+def run_script(script: Script) -> None:
+    """Run `script` in an empty database and compare every answer."""
 
     async def work(session: SchemaSession) -> None:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
@@ -56,4 +56,4 @@ def run_script(path: Path, script: Script) -> None:
             else:
                 assert isinstance(actual, Ok) and actual.affected_rows == expected, (sql, actual)
 
-    with_session(path, work)
+    with_shared_session(work)

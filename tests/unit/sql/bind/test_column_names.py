@@ -1,13 +1,11 @@
 """Test that stored views can refer to a derived table's columns by names that include parentheses."""
 
-from pathlib import Path
-
 from tests.support.fast_path_session import Session, in_session
 
 _TABLE = "CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR(9))", "INSERT INTO t VALUES (1, 'a')"
 
 
-def test_a_derived_column_is_found_with_its_parentheses(tmp_path: Path) -> None:
+def test_a_derived_column_is_found_with_its_parentheses() -> None:
     async def work(session: Session) -> None:
         names = "`(t.id)`, d.`(( s ))`, `('z.y')`, `(1.50)`, `(NULL)`"
         items = "(t.id), (( s )), ('z.y'), (1.50), (NULL)"
@@ -18,4 +16,4 @@ def test_a_derived_column_is_found_with_its_parentheses(tmp_path: Path) -> None:
         for name, source in (("(s)", "t"), ("(1 + s)", "(SELECT s FROM t) d"), ("(')", "(SELECT s FROM t) d")):
             assert (await session.answer(f"SELECT `{name}` FROM {source}"))[0] == 1054
 
-    in_session(tmp_path, _TABLE, lambda _: None, work)
+    in_session(_TABLE, lambda _: None, work)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from decimal import Decimal
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,12 +18,13 @@ from aurora_mysql.sql.select.planner import plan_select
 from aurora_mysql.sql.select.select_plan import SelectPlan
 from tests.support import query_session
 from tests.support.query_session import QuerySession, parse
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 
 PRODUCT = "SUM(price * (1 - discount) * (1 + tax))"
 
 
-def run(path: Path, work: Callable[[QuerySession], Awaitable[None]], largest: str = "2.50") -> None:
+def run(work: Callable[[QuerySession], Awaitable[None]], largest: str = "2.50") -> None:
     async def main(schema: SchemaSession) -> None:
         await schema.run(
             "CREATE TABLE line (id INT PRIMARY KEY, price DECIMAL(15,2), discount DECIMAL(15,2), tax DECIMAL(15,2), "
@@ -38,7 +38,7 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]], largest: st
         )
         await work(QuerySession(schema))
 
-    with_session(path, main)
+    with_shared_session(main)
 
 
 def planned(q: QuerySession, sql: str) -> SelectPlan:
@@ -57,7 +57,7 @@ async def rows_of(q: QuerySession, plan: SelectPlan, *, autocommit: bool = True)
         await tx.rollback()
 
 
-def test_products_of_few_digits_are_summed_in_64_bits(tmp_path: Path) -> None:
+def test_products_of_few_digits_are_summed_in_64_bits() -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, f"SELECT {PRODUCT}, AVG(price * tax), SUM(n * price) FROM line")
         assert plan.exact is not None and "my_decimal_product" not in plan.select.sql
@@ -66,10 +66,10 @@ def test_products_of_few_digits_are_summed_in_64_bits(tmp_path: Path) -> None:
         assert not plan.needs_exact
         assert await rows_of(q, plan.exact) == expected
 
-    run(tmp_path, work)
+    run(work)
 
 
-def test_overflowing_products_fall_back_to_exact_plan(tmp_path: Path) -> None:
+def test_overflowing_products_fall_back_to_exact_plan() -> None:
     """The 64-bit query fails, and the exact query answers this and all later executions."""
 
     async def work(q: QuerySession) -> None:
@@ -80,12 +80,10 @@ def test_overflowing_products_fall_back_to_exact_plan(tmp_path: Path) -> None:
         assert await rows_of(q, plan) == [(exact,)]
         assert q.ctx.warnings == []
 
-    run(tmp_path, work, "9999999999999.99")
+    run(work, "9999999999999.99")
 
 
-def test_transaction_uses_64_bit_sums_while_its_snapshot_is_current(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_transaction_uses_64_bit_sums_while_its_snapshot_is_current(monkeypatch: pytest.MonkeyPatch) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, f"SELECT {PRODUCT} FROM line")
         assert plan.exact is not None
@@ -109,10 +107,10 @@ def test_transaction_uses_64_bit_sums_while_its_snapshot_is_current(
         assert await rows_of(q, plan, autocommit=False) == [(Decimal("5.812500"),)]
         assert ran[4:] == ["narrow"]
 
-    run(tmp_path, work)
+    run(work)
 
 
-def test_an_open_transaction_does_not_see_a_table_that_was_altered_since(tmp_path: Path) -> None:
+def test_an_open_transaction_does_not_see_a_table_that_was_altered_since() -> None:
     async def work(q: QuerySession) -> None:
         tx = q.engine.begin(q.ctx, autocommit=False)
         await start_snapshot(tx)
@@ -123,10 +121,10 @@ def test_an_open_transaction_does_not_see_a_table_that_was_altered_since(tmp_pat
         assert caught.value.errno == 1412
         await tx.rollback()
 
-    run(tmp_path, work)
+    run(work)
 
 
-def test_transaction_keeps_read_view_after_overflow(tmp_path: Path) -> None:
+def test_transaction_keeps_read_view_after_overflow() -> None:
     async def work(q: QuerySession) -> None:
         plan, count = planned(q, f"SELECT {PRODUCT} FROM line"), planned(q, "SELECT COUNT(*), SUM(n) FROM line")
         tx = q.engine.begin(q.ctx, autocommit=False)
@@ -138,7 +136,7 @@ def test_transaction_keeps_read_view_after_overflow(tmp_path: Path) -> None:
         assert await query_session.rows_of(count, q.ctx, tx) == [(3, Decimal(8))]
         await tx.rollback()
 
-    run(tmp_path, work, "9999999999999.99")
+    run(work, "9999999999999.99")
 
 
 @pytest.mark.parametrize(
@@ -153,12 +151,12 @@ def test_transaction_keeps_read_view_after_overflow(tmp_path: Path) -> None:
         f"SELECT {PRODUCT} FROM line FOR UPDATE",
     ],
 )
-def test_non_retryable_queries_use_exact_arithmetic(tmp_path: Path, sql: str) -> None:
+def test_non_retryable_queries_use_exact_arithmetic(sql: str) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
         assert plan.exact is None and not plan.select.narrowed
 
-    run(tmp_path, work)
+    run(work)
 
 
 @pytest.mark.parametrize("largest", ["2.50", "9999999999999.99"])
@@ -172,16 +170,16 @@ def test_non_retryable_queries_use_exact_arithmetic(tmp_path: Path, sql: str) ->
         "SELECT n FROM line GROUP BY n HAVING SUM(price * n) >= (SELECT SUM(price * n) * 0.0000000001 FROM line)",
     ],
 )
-def test_narrow_and_exact_plans_agree(tmp_path: Path, sql: str, largest: str) -> None:
+def test_narrow_and_exact_plans_agree(sql: str, largest: str) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
         assert plan.exact is not None
         assert sorted(await rows_of(q, plan), key=repr) == sorted(await rows_of(q, plan.exact), key=repr)
 
-    run(tmp_path, work, largest)
+    run(work, largest)
 
 
-def test_wide_product_is_compared_in_38_digits_until_overflow(tmp_path: Path) -> None:
+def test_wide_product_is_compared_in_38_digits_until_overflow() -> None:
     """A sum times a factor may need 65 digits, and DuckDB has no such type."""
 
     async def work(q: QuerySession) -> None:
@@ -194,7 +192,7 @@ def test_wide_product_is_compared_in_38_digits_until_overflow(tmp_path: Path) ->
         await q.schema.rows("huge", [(3, Decimal("9" * 28))])
         assert await rows_of(q, plan) == [(3,)] and plan.needs_exact
 
-    run(tmp_path, work)
+    run(work)
 
 
 @pytest.mark.parametrize(
@@ -223,13 +221,11 @@ def test_wide_product_is_compared_in_38_digits_until_overflow(tmp_path: Path) ->
         ("SELECT n, COUNT(*) FROM line WHERE n = 8 GROUP BY n", 1, []),
     ],
 )
-def test_functionally_dependent_columns_leave_group_by(
-    tmp_path: Path, sql: str, keys: int, expected: list[tuple[Any, ...]]
-) -> None:
+def test_functionally_dependent_columns_leave_group_by(sql: str, keys: int, expected: list[tuple[Any, ...]]) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
         assert len(plan.select.sql.rpartition(" GROUP BY ")[2].partition(" ORDER BY ")[0].split(",")) == keys
         assert sorted(await rows_of(q, plan), key=repr) == sorted(expected, key=repr)
         assert plan.columns is not None and plan.columns[0].org_table in ("kind", "line")
 
-    run(tmp_path, work)
+    run(work)

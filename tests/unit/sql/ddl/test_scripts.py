@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 
@@ -282,5 +281,5 @@ SCRIPTS: dict[str, Script] = {
 
 
 @pytest.mark.parametrize("name", list(SCRIPTS))
-def test_ddl_script_gives_expected_answers(tmp_path: Path, name: str) -> None:
-    run_script(tmp_path, SCRIPTS[name])
+def test_ddl_script_gives_expected_answers(name: str) -> None:
+    run_script(SCRIPTS[name])

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 
 TAIL = ") ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_0900_ai_ci"
 
@@ -37,16 +36,16 @@ SHOW_CREATE_CASES = [
 
 
 @pytest.mark.parametrize(("sql", "shown"), SHOW_CREATE_CASES)
-def test_show_create_table_prints_the_definition(tmp_path: Path, sql: str, shown: str) -> None:
+def test_show_create_table_prints_the_definition(sql: str, shown: str) -> None:
     async def work(s: SchemaSession) -> None:
         await s.run(sql)
         rows = await s.run("SHOW CREATE TABLE t")
         assert rows == [("t", shown)]
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
-def test_show_create_table_suits_mysql_and_mariadb(tmp_path: Path) -> None:
+def test_show_create_table_suits_mysql_and_mariadb() -> None:
     """MariaDB's dump program gets column checks in MariaDB's position, inside comments that only MariaDB executes."""
 
     async def work(s: SchemaSession) -> None:
@@ -62,7 +61,7 @@ def test_show_create_table_suits_mysql_and_mariadb(tmp_path: Path) -> None:
         both = (await s.run("SHOW CREATE TABLE t"))[0][1]
         assert both == shown % (" /*M! CHECK (json_valid(`j`)) */", f"\n  /*!80016 , {check} */")
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
 ERRORS = [
@@ -110,16 +109,16 @@ ERRORS = [
 
 
 @pytest.mark.parametrize(("sql", "errno"), ERRORS)
-def test_invalid_ddl_raises_mysql_errors(tmp_path: Path, sql: str, errno: int) -> None:
+def test_invalid_ddl_raises_mysql_errors(sql: str, errno: int) -> None:
     async def work(s: SchemaSession) -> None:
         with pytest.raises(MySQLError) as caught:
             await s.run(sql)
         assert caught.value.errno == errno, caught.value
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
-def test_alter_rebuilds_and_converts(tmp_path: Path) -> None:
+def test_alter_rebuilds_and_converts() -> None:
     async def work(s: SchemaSession) -> None:
         await s.run("CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10), b INT)")
         await s.rows("t", [(1, "12", 7), (2, None, 300)])
@@ -139,10 +138,10 @@ def test_alter_rebuilds_and_converts(tmp_path: Path) -> None:
             await s.run("ALTER TABLE u MODIFY a BIGINT NOT NULL")
         assert caught.value.errno == 1138
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
-def test_adding_unique_key_rejects_duplicates(tmp_path: Path) -> None:
+def test_adding_unique_key_rejects_duplicates() -> None:
     async def work(s: SchemaSession) -> None:
         await s.run("CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10))")
         await s.rows("t", [(1, "x"), (2, "X")])
@@ -158,10 +157,10 @@ def test_adding_unique_key_rejects_duplicates(tmp_path: Path) -> None:
             await s.run("ALTER TABLE b ADD UNIQUE (a(2))")
         await s.run("ALTER TABLE b ADD UNIQUE (a(3))")
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
-def test_foreign_key_definitions(tmp_path: Path) -> None:
+def test_foreign_key_definitions() -> None:
     async def work(s: SchemaSession) -> None:
         await s.run("CREATE TABLE p (id INT PRIMARY KEY)")
         await s.run("CREATE TABLE c (a INT, FOREIGN KEY (a) REFERENCES p (id) ON DELETE CASCADE)")
@@ -180,10 +179,10 @@ def test_foreign_key_definitions(tmp_path: Path) -> None:
         await s.run("DROP TABLE q, c")
         assert not s.engine.catalog.tables
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
-def test_show_statements_describe_tables(tmp_path: Path) -> None:
+def test_show_statements_describe_tables() -> None:
     async def work(s: SchemaSession) -> None:
         await s.run("CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(10) DEFAULT 'q')")
         assert await s.run("SHOW TABLES LIKE 't%'") == [("t",)]
@@ -206,4 +205,4 @@ def test_show_statements_describe_tables(tmp_path: Path) -> None:
                 for row in relation.rows(s.ctx, s.services):
                     assert len(row) == len(relation.columns), name
 
-    with_session(tmp_path, work)
+    with_shared_session(work)

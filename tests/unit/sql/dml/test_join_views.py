@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from tests.support.statement_scripts import Script, run_script
@@ -94,5 +92,5 @@ SCRIPTS: dict[str, Script] = {
 
 
 @pytest.mark.parametrize("name", list(SCRIPTS))
-def test_writes_through_join_views(tmp_path: Path, name: str) -> None:
-    run_script(tmp_path, [*TABLES, *SCRIPTS[name]])
+def test_writes_through_join_views(name: str) -> None:
+    run_script([*TABLES, *SCRIPTS[name]])

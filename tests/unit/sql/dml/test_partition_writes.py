@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from tests.support.statement_scripts import Script, run_script
@@ -57,5 +55,5 @@ SCRIPTS: dict[str, Script] = {
 
 
 @pytest.mark.parametrize("name", list(SCRIPTS))
-def test_writes_to_partitioned_tables(tmp_path: Path, name: str) -> None:
-    run_script(tmp_path, [*TABLES, *SCRIPTS[name]])
+def test_writes_to_partitioned_tables(name: str) -> None:
+    run_script([*TABLES, *SCRIPTS[name]])

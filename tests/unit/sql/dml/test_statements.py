@@ -18,6 +18,7 @@ from aurora_mysql.sql.dispatch import statements as dispatch
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import Ok, ResultSet
 from tests.support.schema_session import SchemaSession, with_session
+from tests.support.shared_engine import with_shared_session
 
 #: (statement, answer). The answer is affected rows, (affected rows, insert id), a list of rows, or "errno".
 Script = Sequence[tuple[str, Any]]
@@ -298,7 +299,7 @@ async def answer(executor: Executor, session: SchemaSession, sql: str) -> Any:
 
 
 @pytest.mark.parametrize("name", list(SCRIPTS))
-def test_dml_script_gives_expected_answers(tmp_path: Path, name: str) -> None:
+def test_dml_script_gives_expected_answers(name: str) -> None:
     async def work(session: SchemaSession) -> None:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
         executor = Executor(session.services)
@@ -313,7 +314,7 @@ def test_dml_script_gives_expected_answers(tmp_path: Path, name: str) -> None:
             else:
                 assert isinstance(found, Ok) and found.affected_rows == expected, (sql, found)
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
 def test_long_statement_is_parsed_off_the_event_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

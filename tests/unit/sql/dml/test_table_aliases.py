@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from tests.support.statement_scripts import Script, run_script
@@ -39,7 +37,7 @@ ON = "ON live.t.id = old.t.id"
     ],
 )
 def test_write_changes_the_named_table(
-    tmp_path: Path, sql: str, affected: int, live: list[tuple[int, int]], old: list[tuple[int, int]]
+    sql: str, affected: int, live: list[tuple[int, int]], old: list[tuple[int, int]]
 ) -> None:
     checks: Script = [("SELECT id, n FROM live.t ORDER BY id", live), ("SELECT id, n FROM old.t ORDER BY id", old)]
-    run_script(tmp_path, [*TABLES, (sql, affected), *checks])
+    run_script([*TABLES, (sql, affected), *checks])

@@ -174,9 +174,7 @@ def test_large_parameters_are_bound_off_the_event_loop(tmp_path: Path, monkeypat
     with_session(tmp_path, work)
 
 
-def test_long_views_and_literals_are_processed_off_the_event_loop(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_long_views_and_literals_are_processed_off_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
     here, long_ones = threading.get_ident(), []
 
     def watched(function):
@@ -202,6 +200,4 @@ def test_long_views_and_literals_are_processed_off_the_event_loop(
             assert await (session.answer(sql) if answer is None else session.rows(sql)) == (answer or 0)
             assert all(long_ones) and long_ones, sql[:40]
 
-    in_session(
-        tmp_path, ("CREATE TABLE t (id INT PRIMARY KEY, s TEXT)", "INSERT INTO t VALUES (1, 'a')"), lambda _: None, work
-    )
+    in_session(("CREATE TABLE t (id INT PRIMARY KEY, s TEXT)", "INSERT INTO t VALUES (1, 'a')"), lambda _: None, work)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from tests.support.query_session import QuerySession
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 
 
-def rows(path: Path, sql: str) -> tuple[list[tuple[Any, ...]], list[tuple[int, str]]]:
+def rows(sql: str) -> tuple[list[tuple[Any, ...]], list[tuple[int, str]]]:
     """Return the rows and warnings of `sql`."""
 
     async def main(schema: SchemaSession) -> Any:
@@ -26,7 +26,7 @@ def rows(path: Path, sql: str) -> tuple[list[tuple[Any, ...]], list[tuple[int, s
         found = await query.select(sql)
         return found, [(w.errno, w.message) for w in query.ctx.warnings]
 
-    found: tuple[list[tuple[Any, ...]], list[tuple[int, str]]] = with_session(path, main)
+    found: tuple[list[tuple[Any, ...]], list[tuple[int, str]]] = with_shared_session(main)
     return found
 
 
@@ -45,31 +45,30 @@ def rows(path: Path, sql: str) -> tuple[list[tuple[Any, ...]], list[tuple[int, s
         ("CONCAT(0.1)", ["0.1", "0.1"]),
     ],
 )
-def test_an_expression_has_the_digits_that_mysql_shows(tmp_path: Path, expression: str, values: list[Any]) -> None:
-    found, _ = rows(tmp_path, f"SELECT {expression} FROM n ORDER BY id")
+def test_an_expression_has_the_digits_that_mysql_shows(expression: str, values: list[Any]) -> None:
+    found, _ = rows(f"SELECT {expression} FROM n ORDER BY id")
     assert [type(v)(str(r[0])) if isinstance(v, str) else r[0] for v, r in zip(values, found, strict=True)] == values
 
 
-def test_averages_are_exact(tmp_path: Path) -> None:
-    found, _ = rows(tmp_path, "SELECT AVG(b), AVG(d) FROM n")
+def test_averages_are_exact() -> None:
+    found, _ = rows("SELECT AVG(b), AVG(d) FROM n")
     assert [str(v) for v in found[0]] == ["4503599627370501.5000", "6172839.500000"]
 
 
-def test_conversions_warn_once_for_each_value(tmp_path: Path) -> None:
-    _, warnings = rows(tmp_path, "SELECT s + 0, id / 0 FROM n")
+def test_conversions_warn_once_for_each_value() -> None:
+    _, warnings = rows("SELECT s + 0, id / 0 FROM n")
     texts = ["Division by 0"] * 2 + [f"Truncated incorrect DOUBLE value: '{s}'" for s in ("12x", "b")]
     assert sorted(message for _, message in warnings) == texts
     assert {number for number, _ in warnings} == {1292, 1365}
 
 
-def test_null_dividend_and_valid_division_do_not_warn(tmp_path: Path) -> None:
-    _, warnings = rows(tmp_path, "SELECT NULL / 0, 1 / 2 FROM n")
+def test_null_dividend_and_valid_division_do_not_warn() -> None:
+    _, warnings = rows("SELECT NULL / 0, 1 / 2 FROM n")
     assert warnings == []
 
 
-def test_string_with_huge_exponent_converts_to_decimal(tmp_path: Path) -> None:
+def test_string_with_huge_exponent_converts_to_decimal() -> None:
     found, _ = rows(
-        tmp_path,
         "SELECT CAST(CONCAT(s, 'e1') AS DECIMAL(5,2)), CAST('1e999999999' AS DECIMAL(5,2)), "
         "CAST('-1e99999999' AS DECIMAL(7,2)), CAST('1e-99999999' AS DECIMAL(5,2)), "
         "CAST('0e999999999' AS DECIMAL(9,2)), d < '1e99999999' FROM n WHERE id = 1",
@@ -86,7 +85,7 @@ def test_string_with_huge_exponent_converts_to_decimal(tmp_path: Path) -> None:
         ("7", "7.000000000001", [0, 0, 0, 1]),
     ],
 )
-def test_decimals_of_any_scale_are_compared(tmp_path: Path, long: str, fine: str, expected: list[int]) -> None:
+def test_decimals_of_any_scale_are_compared(long: str, fine: str, expected: list[int]) -> None:
     """128 bits cannot hold both one operand's integer digits and the other's decimals."""
 
     async def main(schema: SchemaSession) -> Any:
@@ -94,4 +93,4 @@ def test_decimals_of_any_scale_are_compared(tmp_path: Path, long: str, fine: str
         await schema.rows("m", [(1, Decimal(long), Decimal(fine)), (2, None, Decimal(1))])
         return await QuerySession(schema).select("SELECT a > b, a >= b, a = b, b > a FROM m ORDER BY id")
 
-    assert [list(row) for row in with_session(tmp_path, main)] == [expected, [None] * 4]
+    assert [list(row) for row in with_shared_session(main)] == [expected, [None] * 4]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 import pytest
 
@@ -22,7 +21,7 @@ Check = Callable[[Sequence[str], Sequence[str]], None]
 
 
 @pytest.fixture
-def check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Check:
+def check(monkeypatch: pytest.MonkeyPatch) -> Check:
     """Return a function that compares both paths, on statements that must avoid DuckDB and then on others."""
 
     def run(fast: Sequence[str], others: Sequence[str]) -> None:
@@ -34,7 +33,7 @@ def check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Check:
                 assert isinstance(answer, int) or len(answer) == 3, (sql, answer)
                 assert not session.ctx.used_duckdb, sql
 
-        in_session(tmp_path, TABLE, lambda is_on: monkeypatch.setattr(PlanContext, "uses_row_store", is_on), work)
+        in_session(TABLE, lambda is_on: monkeypatch.setattr(PlanContext, "uses_row_store", is_on), work)
 
     return run
 

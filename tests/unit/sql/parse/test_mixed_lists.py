@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from aurora_mysql.sql.bind import in_lists
@@ -53,18 +51,18 @@ def bound_at_once(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
 
 
 @pytest.mark.parametrize("values", _LISTS)
-def test_collapsed_list_matches_individual_values(values: str, tmp_path: Path, monkeypatch, bound_at_once) -> None:
+def test_collapsed_list_matches_individual_values(values: str, monkeypatch, bound_at_once) -> None:
     async def work(session: Session) -> None:
         for column in _COLUMNS:
             for word in ("IN",) if "NULL" in values else ("IN", "NOT IN"):
                 await session.compare(f"SELECT id FROM t WHERE {column} {word} ({values}) ORDER BY id")
             await session.compare(f"SELECT {column} IN ({values}) x FROM t ORDER BY id")
 
-    in_session(tmp_path, (_TABLE, _ROWS), lists_are(monkeypatch), work)
+    in_session((_TABLE, _ROWS), lists_are(monkeypatch), work)
     assert any(bound_at_once)
 
 
-def test_collapsed_list_works_in_any_statement(tmp_path: Path, monkeypatch) -> None:
+def test_collapsed_list_works_in_any_statement(monkeypatch) -> None:
     async def work(session: Session) -> None:
         for values in ("1, 5, 7", "-1, 5, 9007199254740993", "'5', '6', '7'"):
             for sql in (
@@ -80,7 +78,7 @@ def test_collapsed_list_works_in_any_statement(tmp_path: Path, monkeypatch) -> N
                 await session.compare(sql, "SELECT id, u FROM t ORDER BY id", "DELETE FROM t", _ROWS)
         await session.compare("SELECT id FROM t WHERE i IN (_ANY_OF(5)) FOR UPDATE")
 
-    in_session(tmp_path, (_TABLE, _ROWS), lists_are(monkeypatch), work)
+    in_session((_TABLE, _ROWS), lists_are(monkeypatch), work)
 
 
 def test_bound_values_collapse_into_a_list() -> None:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 
 from aurora_mysql.errors import MySQLError
@@ -50,9 +48,8 @@ async def runs_folded(session: Session, *statements: str) -> bool:
     return any(isinstance(value, tuple) for value in params)
 
 
-def with_rows(tmp_path: Path, patch: pytest.MonkeyPatch, work) -> None:
+def with_rows(patch: pytest.MonkeyPatch, work) -> None:
     in_session(
-        tmp_path,
         (_TABLE, _ROWS),
         lambda on: patch.setattr(nested_calls, "FOLD_DEPTH_THRESHOLD", 6 if on else 10**6),
         work,
@@ -92,9 +89,7 @@ def test_expected_nesting_is_folded(sql: str, expected: str | None, monkeypatch:
 
 @pytest.mark.parametrize("name", sorted(nested_calls.REPEATABLE))
 @pytest.mark.parametrize("third", mark_seeds(range(3), default=(0,)))
-def test_folded_function_gives_same_result(
-    name: str, third: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_folded_function_gives_same_result(name: str, third: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each `third` of the combinations has every form of the arguments, with other innermost operands for each."""
     function = FUNCTIONS[name]
     by_prefix = {"json": _JSON_ARGS, "addt": _TEMPORAL_ARGS, "subt": _TEMPORAL_ARGS, "conv": _TEMPORAL_ARGS}
@@ -106,10 +101,10 @@ def test_folded_function_gives_same_result(
         assert any([await runs_folded(session, f"SELECT {one} FROM t ORDER BY id") for one in nests[third::3]])
 
     assert FUNCTIONS[name].duckdb_syntax_hook is None
-    with_rows(tmp_path, monkeypatch, work)
+    with_rows(monkeypatch, work)
 
 
-def test_folded_calls_work_in_any_clause(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_folded_calls_work_in_any_clause(monkeypatch: pytest.MonkeyPatch) -> None:
     text, number = nest("REPLACE", "s", ", '{0}', 'Z'", 8), nest("GREATEST", "i", ", {0}", 8)
     other = text.replace("'4'", "'b'")
 
@@ -143,10 +138,10 @@ def test_folded_calls_work_in_any_clause(tmp_path: Path, monkeypatch: pytest.Mon
         ):
             assert not await runs_folded(session, sql), sql
 
-    with_rows(tmp_path, monkeypatch, work)
+    with_rows(monkeypatch, work)
 
 
-def test_hundreds_of_levels_use_their_own_literals(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_hundreds_of_levels_use_their_own_literals(monkeypatch: pytest.MonkeyPatch) -> None:
     async def work(session: Session) -> None:
         greatest = nest("GREATEST", "i", ", {0}", 900)
         assert await session.rows(f"SELECT {greatest} x FROM t WHERE id = 1") == [(900,)]
@@ -157,10 +152,10 @@ def test_hundreds_of_levels_use_their_own_literals(tmp_path: Path, monkeypatch: 
         ]
         assert (await session.answer(f"SELECT {nest('ABS', 'i', '', 1001)} FROM t"))[0] == 1436
 
-    with_rows(tmp_path, monkeypatch, work)
+    with_rows(monkeypatch, work)
 
 
-def test_lists_with_equal_start_stay_distinct(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_lists_with_equal_start_stay_distinct(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(list_rewrite, "LIST_THRESHOLD", 3)
     one, other = ("CASE id " + "".join(f"WHEN {k} THEN {k * times} " for k in range(4)) + "END" for times in (1, 2))
 
@@ -171,4 +166,4 @@ def test_lists_with_equal_start_stay_distinct(tmp_path: Path, monkeypatch: pytes
             (3, 6),
         ]
 
-    with_rows(tmp_path, monkeypatch, work)
+    with_rows(monkeypatch, work)

@@ -19,6 +19,7 @@ from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.result import Ok, ResultSet
 from aurora_mysql.sql.routines.program import routine_program, trigger_program
 from tests.support.schema_session import SchemaSession, with_session
+from tests.support.shared_engine import with_shared_session
 
 #: (statement, answers): a list of rows for each result set, an int for affected rows, "errno" for an error.
 Script = Sequence[tuple[str, Sequence[Any]]]
@@ -308,14 +309,14 @@ async def answers(executor: Executor, session: SchemaSession, sql: str) -> list[
 
 
 @pytest.mark.parametrize("name", list(SCRIPTS))
-def test_stored_program_script_gives_expected_answers(tmp_path: Path, name: str) -> None:
+def test_stored_program_script_gives_expected_answers(name: str) -> None:
     async def work(session: SchemaSession) -> None:
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
         executor = Executor(session.services)
         for sql, expected in SCRIPTS[name]:
             assert await answers(executor, session, sql) == list(expected), sql
 
-    with_session(tmp_path, work)
+    with_shared_session(work)
 
 
 def test_endless_loop_blocks_no_session_and_can_be_killed(tmp_path: Path) -> None:

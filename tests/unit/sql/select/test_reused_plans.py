@@ -21,7 +21,7 @@ SEARCH = (
 
 
 @pytest.mark.parametrize("is_loaded", [True, False])
-def test_a_search_is_planned_once_for_all_words(tmp_path, monkeypatch, is_loaded):
+def test_a_search_is_planned_once_for_all_words(monkeypatch, is_loaded):
     texts, build_plan = [], planning._build_plan
     monkeypatch.setattr(planning, "_build_plan", lambda *parts: texts.append(parts[1].text) or build_plan(*parts))
     if not is_loaded:
@@ -34,11 +34,11 @@ def test_a_search_is_planned_once_for_all_words(tmp_path, monkeypatch, is_loaded
         ("x", 1, [], 0),
     ] * 2:
         script += (SEARCH.format(word, limit), [(id_,) for id_ in ids]), ("SELECT FOUND_ROWS()", [(total,)])
-    run_script(tmp_path, script)
+    run_script(script)
     assert sum("LIKE" in text for text in texts) <= 2, "the applier's statistics may cause one more plan"
 
 
-def test_named_locks_are_taken_once_in_any_statement(tmp_path):
+def test_named_locks_are_taken_once_in_any_statement():
     script = [
         ("SELECT IF(GET_LOCK('a', 1), UNIX_TIMESTAMP(SYSDATE(6)) > 0, NULL)", [(1,)]),
         ("SELECT id FROM p WHERE id = 2 AND GET_LOCK(CONCAT('b', 1), 0)", [(2,)]),
@@ -46,14 +46,14 @@ def test_named_locks_are_taken_once_in_any_statement(tmp_path):
         ("DELETE FROM p WHERE id = 3 AND NOT IS_FREE_LOCK('b1')", 1),
         ("SELECT RELEASE_ALL_LOCKS()", [(3,)]),
     ]
-    run_script(tmp_path, [*TABLE, *script, ("UPDATE p SET title = 'x' WHERE IS_FREE_LOCK('a')", 2)])
+    run_script([*TABLE, *script, ("UPDATE p SET title = 'x' WHERE IS_FREE_LOCK('a')", 2)])
 
 
 @pytest.mark.parametrize("table", ["cache", "value", "d.value"])
-def test_rows_share_a_plan_although_a_name_is_value(tmp_path, table):
+def test_rows_share_a_plan_although_a_name_is_value(table):
     first, second = (
         f"REPLACE INTO {table} (id, value) VALUES {rows}" for rows in ("(1, x'ff')", "(2, x'fe'), (3, '')")
     )
     assert parameterize(split(first)[0]).key == parameterize(split(second)[0]).key
     script = [(f"CREATE TABLE {table} (id INT PRIMARY KEY, value BLOB)", 0), (first, 1), (second, 2)]
-    run_script(tmp_path, [*script, (f"SELECT * FROM {table}", [(1, b"\xff"), (2, b"\xfe"), (3, b"")])])
+    run_script([*script, (f"SELECT * FROM {table}", [(1, b"\xff"), (2, b"\xfe"), (3, b"")])])

@@ -6,18 +6,18 @@ import datetime as dt
 import random
 from collections.abc import Awaitable, Callable
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 
 from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.select.select_plan import SelectPlan
 from tests.support.query_session import QuerySession, parse
-from tests.support.schema_session import SchemaSession, with_session
+from tests.support.schema_session import SchemaSession
+from tests.support.shared_engine import with_shared_session
 from tests.unit.sql.bind.test_narrow_sums import planned, rows_of
 
 
-def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
+def run(work: Callable[[QuerySession], Awaitable[None]]) -> None:
     async def main(schema: SchemaSession) -> None:
         await schema.run("CREATE TABLE part (id INT PRIMARY KEY, kind VARCHAR(9), box INT)")
         await schema.run(
@@ -36,7 +36,7 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
         await schema.rows("line", lines)
         await work(QuerySession(schema))
 
-    with_session(path, main)
+    with_shared_session(main)
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def run(path: Path, work: Callable[[QuerySession], Awaitable[None]]) -> None:
         "AND s.name = 'x' AND s.part = p.id AND l.n < (SELECT MAX(n) FROM line m WHERE m.part = s.part)) ORDER BY id",
     ],
 )
-def test_window_rewrite_matches_subquery(tmp_path: Path, sql: str) -> None:
+def test_window_rewrite_matches_subquery(sql: str) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
         exact = translate_select(parse(sql), q.context(sql))
@@ -67,7 +67,7 @@ def test_window_rewrite_matches_subquery(tmp_path: Path, sql: str) -> None:
         assert found and found == await rows_of(q, SelectPlan(q.schema.services, exact, exact.columns))
         assert ("QUALIFY" in plan.select.sql) == ("note" not in sql)
 
-    run(tmp_path, work)
+    run(work)
 
 
 @pytest.mark.parametrize(
@@ -93,8 +93,8 @@ def test_window_rewrite_matches_subquery(tmp_path: Path, sql: str) -> None:
         "AND price < (SELECT price FROM line WHERE part = p.id ORDER BY price DESC LIMIT 1)",
     ],
 )
-def test_ineligible_subqueries_are_not_rewritten(tmp_path: Path, sql: str) -> None:
+def test_ineligible_subqueries_are_not_rewritten(sql: str) -> None:
     async def work(q: QuerySession) -> None:
         assert "QUALIFY" not in planned(q, sql).select.sql
 
-    run(tmp_path, work)
+    run(work)
