@@ -21,7 +21,6 @@ PART = (
 VARIATIONS = ("QuotedNameArgument", "BizarroCharacterTest", "JSONTest")
 
 
-@pytest.mark.timeout(400)
 @pytest.mark.parametrize(
     "classes", [PART, pytest.param(VARIATIONS, marks=pytest.mark.exhaustive)], ids=["part", "variations"]
 )

@@ -22,7 +22,6 @@ from tests.support.skips import require_postgresql
 
 pytestmark = [
     pytest.mark.cluster,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(shutil.which("mysql") is None, reason="the mysql command line client is not installed"),
 ]
 

@@ -14,7 +14,6 @@ from tests.support.installation import CARGO_TARGET_DIR, lock_build
 
 pytestmark = [
     pytest.mark.cluster,
-    pytest.mark.timeout(600),
     pytest.mark.skipif(sys.base_prefix != "/usr", reason="the tests' packages are not for the system's Python"),
 ]
 

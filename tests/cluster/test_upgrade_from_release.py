@@ -56,7 +56,6 @@ lost = store.scrub()
 PRINT_RESULT = "print(lost, [(one.lsn, one.proved) for one in store.all()])"
 
 
-@pytest.mark.timeout(600)
 @needs_programs("git")
 def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_release: Path, working_tree: Path) -> None:
     site = tmp_path / "site"
@@ -94,7 +93,6 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_releas
 
 
 @needs_programs("git")
-@pytest.mark.timeout(600)  # when it runs alone, it builds the release
 def test_a_release_collects_nothing_that_this_version_needs(
     tmp_path: Path, release_commit: str, installed_release: Path
 ) -> None:

@@ -63,7 +63,6 @@ def write_until_redo_is_deleted(cluster: Cluster) -> None:
     wait_for(is_deleted, 120, "redo to be deleted", every_s=0.1)
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("removal", "readers"),
     [
@@ -86,7 +85,6 @@ def test_writes_resume_when_the_rows_are_gone(disk: Path, removal: str, readers:
         cluster.assert_clean_logs()
 
 
-@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("removal", "is_random", "readers"),
     [

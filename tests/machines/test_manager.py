@@ -22,7 +22,7 @@ from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet
 from tests.support.manager import MASTER_PASSWORD, MASTER_USER, query
 
-pytestmark = [pytest.mark.cluster, pytest.mark.fault, pytest.mark.timeout(400)]
+pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 #: Two clusters on three machines keep a small host busy, which must not cause failovers.
 CONFIG = "[manager]\nenabled = true\n[failover]\nmachine_timeout_s = 3\n"

@@ -5,18 +5,19 @@ from __future__ import annotations
 from contextlib import closing
 from pathlib import Path
 
-import pytest
-
 from tests.support.installation import install
 from tests.support.machines.fleet import Fleet
 from tests.support.skips import needs_programs
 from tests.support.upgrade_load import UpgradeLoad
 
+#: Restarting processes keep a small host busy. If a supervisor is silent for this long, the gateways close the sessions
+#: that its machine still relays to the new writer.
+CONFIG = "[failover]\nmachine_timeout_s = 5\n"
 
-@pytest.mark.timeout(600)
+
 @needs_programs("git")
 def test_old_and_new_machines_work_together(tmp_path: Path, installed_release: Path, working_tree: Path) -> None:
-    with closing(Fleet(tmp_path)) as fleet:
+    with closing(Fleet(tmp_path, CONFIG)) as fleet:
         for number in (1, 2, 3):
             install(installed_release, tmp_path / f"site-{number}")
             # Without the safe path, `python -m` would import from the current directory.

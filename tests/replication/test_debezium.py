@@ -10,7 +10,7 @@ from tests.support.local_server import query
 from tests.support.skips import needs_programs
 from tests.support.source_servers import run_source
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.cluster, pytest.mark.timeout(400), needs_programs("java", "javac")]
+pytestmark = [pytest.mark.exhaustive, pytest.mark.cluster, needs_programs("java", "javac")]
 
 #: These are the privileges that Debezium's manual asks for.
 PRIVILEGES = "SELECT, RELOAD, SHOW DATABASES, REPLICATION SLAVE, REPLICATION CLIENT"

@@ -51,7 +51,9 @@ class Host:
         if self.process is not None:
             self.process.wait(60)
         with self._output.open("wb") as output, self._network.inside(self.number):
-            self.process = subprocess.Popen(**self._command("start", *arguments), stdout=output, stderr=output)
+            # The kernel divides the CPU among sessions, so in ours the supervisor would compete with all busy tests.
+            options = {"stdout": output, "stderr": output, "start_new_session": True}
+            self.process = subprocess.Popen(**self._command("start", *arguments), **options)
 
     def output(self) -> str:
         return self._output.read_text()

@@ -18,7 +18,6 @@ from tests.support.extremes.tester import Tester
 from tests.support.extremes.values import COLUMNS
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("seed", mark_seeds(range(1, 6), default=[1]))
 def test_extreme_values_give_a_result_or_a_mysql_error(tmp_path, seed):
     with closing(Tester(tmp_path, seed)) as tester:
