@@ -238,16 +238,22 @@ class LoginKey:
         try:
             # OpenSSL's test of the primes takes a tenth of a second. The trial below finds a damaged key too.
             key = serialization.load_pem_private_key(path.read_bytes(), password, unsafe_skip_rsa_key_validation=True)
-        except (OSError, ValueError, TypeError) as exc:
+        except (OSError, ValueError, TypeError, UnsupportedAlgorithm) as exc:
             raise ConfigError(f"login key can't be read: {path}: {exc}") from exc
         if not isinstance(key, rsa.RSAPrivateKey):
             raise ConfigError(f"login key is not an RSA key: {path}")
         self._key = key
-        if self.decrypt(self.encrypt(b"trial")) != b"trial":
+        if not self._passes_trial():
             raise ConfigError(f"login key is damaged: {path}")
         self.public_pem = key.public_key().public_bytes(
             serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
         )
+
+    def _passes_trial(self) -> bool:
+        try:
+            return self.decrypt(self.encrypt(b"trial")) == b"trial"
+        except ValueError:  # OpenSSL refuses the public numbers
+            return False
 
     def encrypt(self, data: bytes) -> bytes:
         """Encrypt `data` with the public key, as a client does."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import shutil
 import ssl
 from concurrent.futures import ThreadPoolExecutor
@@ -27,6 +28,35 @@ def test_instances_share_the_first_generated_certificate(tmp_path: Path) -> None
     assert (tmp_path / "server.pem").read_bytes() == first
     assert LoginKey(tmp_path).public_pem == LoginKey(tmp_path).public_pem
     assert sorted(p.name for p in tmp_path.iterdir()) == ["login-key.pem", "server-cert.pem", "server.pem"]
+
+
+def test_a_damaged_login_key_is_refused_unless_it_still_works(tmp_path: Path) -> None:
+    LoginKey(tmp_path)
+    path = tmp_path / "login-key.pem"
+    first, *lines, last = path.read_bytes().splitlines()
+    whole, refused = base64.b64decode(b"".join(lines)), 0
+    for offset in (*range(40), *range(40, len(whole), 8)):
+        damaged = whole[:offset] + bytes([whole[offset] ^ 1]) + whole[offset + 1 :]
+        path.write_bytes(b"\n".join([first, base64.encodebytes(damaged).strip(), last]))
+        try:
+            key = LoginKey(tmp_path)
+        except ConfigError:
+            refused += 1
+        else:
+            assert key.decrypt(key.encrypt(b"password")) == b"password"
+    assert refused >= 256 // 8  # at least the bytes of the modulus
+
+
+def test_instances_that_start_together_generate_one_key(tmp_path: Path) -> None:
+    made = []
+
+    def make() -> bytes:
+        made.append(True)
+        return LoginKey(tmp_path / f"slow-{len(made)}").public_pem
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda _: ensure_secret_file(tmp_path / "key", make), range(4)))
+    assert made == [True]
 
 
 def test_the_slower_of_two_writers_keeps_the_first_file(tmp_path: Path) -> None:
