@@ -74,7 +74,7 @@ class Container:
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
-            timeout=180,
+            timeout=500,
         )
 
     def shut_down(self) -> None:

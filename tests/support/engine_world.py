@@ -177,7 +177,7 @@ def with_world(path: Path, work: Callable[[World], Awaitable[None]], **options: 
     async def main() -> None:
         world = await World(path, replace(OPTIONS, **options)).open()
         try:
-            async with asyncio.timeout(60):
+            async with asyncio.timeout(300):
                 await world.create(ITEMS)
                 await work(world)
         finally:

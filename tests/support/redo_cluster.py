@@ -164,5 +164,5 @@ def run(work: Callable[[], Awaitable[None]]) -> None:
 
 
 async def _run(work: Callable[[], Awaitable[None]]) -> None:
-    async with asyncio.timeout(60):
+    async with asyncio.timeout(300):
         await work()

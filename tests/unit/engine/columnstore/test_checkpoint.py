@@ -66,7 +66,14 @@ def test_deleted_rows_are_vacuumed_despite_overlapping_transactions(tmp_path: Pa
         node = await Node(tmp_path, "instance-1").open()
         await node.promote()
         await node.create_table()
-        engine = node.engine
+        engine, is_waiting = node.engine, asyncio.Event()
+        wait_for_short_reads = engine.apply_queue._wait_for_short_reads
+
+        async def report_and_wait() -> None:
+            is_waiting.set()
+            await wait_for_short_reads()
+
+        monkeypatch.setattr(engine.apply_queue, "_wait_for_short_reads", report_and_wait)
 
         def end(view: Snapshot) -> None:
             assert view.cursor.execute("SELECT count(*) FROM t1").fetchall() == [(3,)]
@@ -79,8 +86,9 @@ def test_deleted_rows_are_vacuumed_despite_overlapping_transactions(tmp_path: Pa
 
         async def begin_checkpoint() -> asyncio.Task[int]:
             await replace_rows()
+            is_waiting.clear()
             checkpoint = asyncio.create_task(engine.checkpoint())
-            await asyncio.wait({checkpoint}, timeout=0.1)
+            await is_waiting.wait()
             return checkpoint
 
         await replace_rows()
