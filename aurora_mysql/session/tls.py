@@ -168,7 +168,7 @@ def ensure_secret_file(path: Path, make: Callable[[], bytes]) -> Path:
 
 @contextlib.contextmanager
 def _lock_directory(directory: Path) -> Iterator[None]:
-    """Make the instances of a new cluster wait for each other, because an RSA key costs each a fifth of a second."""
+    """Let only one instance of a new cluster generate a key, because generating an RSA key is slow."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         with contextlib.suppress(OSError):  # NFS can't lock a directory, and the lock only saves time
@@ -236,20 +236,21 @@ class LoginKey:
             lambda: _private_pem(rsa.generate_private_key(public_exponent=65537, key_size=2048), password),
         )
         try:
-            # OpenSSL's test of the primes takes a tenth of a second. The trial below finds a damaged key too.
+            # OpenSSL's test of the primes is slow, and `_passes_round_trip` finds a damaged key too.
             key = serialization.load_pem_private_key(path.read_bytes(), password, unsafe_skip_rsa_key_validation=True)
         except (OSError, ValueError, TypeError, UnsupportedAlgorithm) as exc:
             raise ConfigError(f"login key can't be read: {path}: {exc}") from exc
         if not isinstance(key, rsa.RSAPrivateKey):
             raise ConfigError(f"login key is not an RSA key: {path}")
         self._key = key
-        if not self._passes_trial():
+        if not self._passes_round_trip():
             raise ConfigError(f"login key is damaged: {path}")
         self.public_pem = key.public_key().public_bytes(
             serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
         )
 
-    def _passes_trial(self) -> bool:
+    def _passes_round_trip(self) -> bool:
+        """Return whether the key decrypts what it has encrypted."""
         try:
             return self.decrypt(self.encrypt(b"trial")) == b"trial"
         except ValueError:  # OpenSSL refuses the public numbers

@@ -103,7 +103,7 @@ def _read_without_holes(path: Path) -> bytes:
                 start = file.seek(offset, os.SEEK_DATA)
                 offset = file.seek(start, os.SEEK_HOLE)
             except OSError as error:
-                if error.errno != errno.ENXIO:  # there is no more data
+                if error.errno != errno.ENXIO:  # ENXIO means that only a hole follows
                     raise
                 return b"".join(parts)
             parts += [os.pread(file.fileno(), offset - start, start), bytes(8)]

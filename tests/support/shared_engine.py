@@ -27,7 +27,7 @@ class _SharedEngine:
         return SchemaSession(self._engine, self._volume)
 
     async def try_reset(self) -> bool:
-        """Leave only an empty database ``d``. Return False if the test has left more than databases behind."""
+        """Empty the database ``d``. Return False if the test has left anything outside it, or the engine has failed."""
         session, engine = self.new_session(), self._engine
         if engine.transactions or len(engine.locks) or self._list_accounts(session) != self._accounts:
             return False

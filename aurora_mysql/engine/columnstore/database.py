@@ -185,7 +185,7 @@ class ColumnStore:
     def has_headroom(self, indexes: int) -> bool:
         """Return True if a COMMIT that changes that many `indexes` fits the limit. Call on the applier thread."""
         if not self.memory.has_headroom(0, indexes):
-            return False  # without the query, which takes milliseconds
+            return False  # the limit is too low for any memory use, so skip the query
         sql = "SELECT sum(memory_usage_bytes + temporary_storage_bytes) FROM duckdb_memory() WHERE tag <> 'BASE_TABLE'"
         ((used_bytes,),) = self._stats_cursor.execute(parse_cached(self._stats_cursor, sql)).fetchall()
         return self.memory.has_headroom(used_bytes, indexes)

@@ -21,6 +21,7 @@ _LIBC = ctypes.CDLL(None, use_errno=True)
 _ORIGINAL = subprocess.Popen
 _create_subprocess_exec = asyncio.create_subprocess_exec
 _SIGNATURE = inspect.signature(_ORIGINAL._execute_child)
+_PIPE_ENDS = ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")
 _UNSUPPORTED_OPTIONS = ("executable", "preexec_fn", "pass_fds", "shell", "uid", "gid", "gids")
 
 
@@ -81,8 +82,6 @@ class ForkingPopen(_ORIGINAL):
         options = _SIGNATURE.bind(self, *arguments).arguments
         environment = dict(os.environ if options["env"] is None else options["env"])
         connection = next((one for one in self.connections if one.can_run(options["args"], environment)), None)
-        pipes = [options[name] for name in ("p2cread", "p2cwrite", "c2pread", "c2pwrite", "errread", "errwrite")]
-        streams = [number if end == -1 else end for number, end in enumerate((pipes[0], pipes[3], pipes[5]))]
         if (
             connection is None
             or any(options[name] not in (None, False, ()) for name in _UNSUPPORTED_OPTIONS)
@@ -97,9 +96,10 @@ class ForkingPopen(_ORIGINAL):
             "cwd": str(Path(cwd).absolute()),
             "new_session": options["start_new_session"],
         }
-        self.pid = connection.fork(request, streams)
+        child_ends = (options["p2cread"], options["c2pwrite"], options["errwrite"])  # -1 if the stream is inherited
+        self.pid = connection.fork(request, [number if end == -1 else end for number, end in enumerate(child_ends)])
         self._child_created = True
-        self._close_pipe_fds(*pipes)
+        self._close_pipe_fds(*(options[name] for name in _PIPE_ENDS))
 
 
 async def _start_with_popen(*command: str, limit: int = 64 << 10, **options: Any) -> asyncio.subprocess.Process:
