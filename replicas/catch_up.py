@@ -22,17 +22,18 @@ from replicas.receiver import Receiver
 log = logging.getLogger(__name__)
 
 _POLL_S = 0.01
-#: A writer normally answers sooner, and scanning the copies would only compete with its recovery.
-_SCAN_INTERVAL_S = 4.0
 
 
-async def wait_until_caught_up(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int]) -> None:
+async def wait_until_caught_up(
+    engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int], writer_wait_s: float
+) -> None:
     """Return when `engine` is the writer or has reached one of the module's bounds.
 
     Args:
         settled_vdl: returns the VDL that a recovery would find; it blocks, and raises StorageError without a quorum.
+        writer_wait_s: the wait before each scan of the copies, which would compete with a writer's recovery.
     """
-    scan = asyncio.create_task(_scan_copies(engine, receiver, settled_vdl), name="scan-copies")
+    scan = asyncio.create_task(_scan_copies(engine, receiver, settled_vdl, writer_wait_s), name="scan-copies")
     try:
         while not engine.is_writer:
             bounds = receiver.first_writer_vdl, scan.result() if scan.done() else None
@@ -43,11 +44,11 @@ async def wait_until_caught_up(engine: Engine, receiver: Receiver, settled_vdl: 
         scan.cancel()
 
 
-async def _scan_copies(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int]) -> int:
+async def _scan_copies(engine: Engine, receiver: Receiver, settled_vdl: Callable[[], int], writer_wait_s: float) -> int:
     """Return the bound that the copies give, or the writer's if one answers first."""
     has_warned = False
     while True:
-        await asyncio.sleep(_SCAN_INTERVAL_S)
+        await asyncio.sleep(writer_wait_s)
         if receiver.first_writer_vdl is not None:
             return receiver.first_writer_vdl
         try:

@@ -33,7 +33,6 @@ from aurora_mysql.util.threads import start_thread
 
 log = logging.getLogger(__name__)
 
-INTERVAL_S = 5.0
 #: An object ends with the record that reaches this size.
 OBJECT_BYTES = 16 << 20
 _RECORDS_PER_YIELD = 64
@@ -100,8 +99,8 @@ class Archiver:
         """The LSN up to which this writer has found or put the volume's records in the bucket."""
         return max(self._next_lsn - 1, 0)
 
-    def start(self) -> None:
-        start_thread(self._run, "archiver")
+    def start(self, interval_s: float) -> None:
+        start_thread(lambda: self._run(interval_s), "archiver")
 
     def stop(self) -> None:
         """Stop after the current object, without waiting for it."""
@@ -120,11 +119,11 @@ class Archiver:
         lag_s = 0.0 if since_s is None else round(time.monotonic() - since_s, 3)
         return ArchiveStatus(self._store.location.backend.url, lag_s, self._complete_us, self._error)
 
-    def _run(self) -> None:
+    def _run(self, interval_s: float) -> None:
         while True:
             began_s = time.monotonic()
             self.upload()
-            if self._stopped.wait(began_s + INTERVAL_S - time.monotonic()):
+            if self._stopped.wait(began_s + interval_s - time.monotonic()):
                 return
 
     def upload(self) -> None:

@@ -16,10 +16,11 @@ from aurora_mysql.storage.volume.reader import VolumeReader
 
 @dataclass(frozen=True, slots=True)
 class BackupOptions:
-    """The settings `redo_limit_bytes` and `shorten_windows_when_full`, and the two intervals of `[chunk_store]`."""
+    """The settings `redo_limit_bytes` and `shorten_windows_when_full`, and the intervals of `[chunk_store]`."""
 
     limit_bytes: int
     may_shorten: bool
+    upload_interval_s: float
     check_interval_s: float
     scrub_interval_s: float
 
@@ -38,6 +39,7 @@ class ContinuousBackup:
         check_settings: Callable[[], None] = lambda: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
+        self._upload_interval_s = options.upload_interval_s
         self.archiver = Archiver(
             store,
             reader,
@@ -57,7 +59,7 @@ class ContinuousBackup:
         self.scrub_schedule = ScrubSchedule(store, options.scrub_interval_s, self.monitor.request_full_check)
 
     def start(self) -> None:
-        self.archiver.start()
+        self.archiver.start(self._upload_interval_s)
         self.monitor.start()
 
     def stop(self) -> None:

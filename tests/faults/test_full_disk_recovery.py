@@ -15,6 +15,7 @@ from tests.support.cluster import Cluster, wait_for
 
 pytestmark = [pytest.mark.fault, pytest.mark.skipif(os.geteuid() != 0, reason="mounting a small disk needs root")]
 
+CONFIG = "[backup]\nshorten_interval_s = 1.0\n"
 SHORTENED = "the restore window was shortened"
 
 
@@ -72,7 +73,7 @@ def write_until_redo_is_deleted(cluster: Cluster) -> None:
     ],
 )
 def test_writes_resume_when_the_rows_are_gone(disk: Path, removal: str, readers: int) -> None:
-    with closing(Cluster(disk, readers=readers)) as cluster:
+    with closing(Cluster(disk, readers=readers, config=CONFIG)) as cluster:
         start_and_fill(cluster)
         cluster.query(removal)
         write_until_redo_is_deleted(cluster)
@@ -97,7 +98,7 @@ def test_writes_resume_when_the_rows_are_gone(disk: Path, removal: str, readers:
 def test_the_disk_frees_itself_and_the_binary_log_stays_complete(
     disk: Path, removal: str, is_random: bool, readers: int
 ) -> None:
-    with closing(Cluster(disk, readers=readers)) as cluster:
+    with closing(Cluster(disk, readers=readers, config=CONFIG)) as cluster:
         start_and_fill(cluster, log_bin=True, is_random=is_random)
         if removal.startswith("DELETE"):  # the log stores the deleted rows, so they must wait for space
             wait_for(lambda: try_write(cluster, removal), 90, "the removal to be accepted", every_s=0.5)

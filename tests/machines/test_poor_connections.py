@@ -18,6 +18,7 @@ from tests.support.cluster import wait_for
 from tests.support.machines.fleet import Fleet, Host
 from tests.support.machines.monotonic_reads import connect_to_instance
 
+CONFIG = "[volume]\ncommit_timeout_s = 2.0\n[failover]\nwriter_wait_s = 1.0\n"
 COUNT = "SELECT COUNT(*) FROM d.t"
 #: The log lines of an instance that has decided whether to accept clients.
 DECISIONS = ("available at LSN", "not accepting clients until")
@@ -25,7 +26,7 @@ DECISIONS = ("available at LSN", "not accepting clients until")
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
-    with closing(Fleet(tmp_path_factory.mktemp("fleet"), "[volume]\ncommit_timeout_s = 2.0")) as fleet:
+    with closing(Fleet(tmp_path_factory.mktemp("fleet"), CONFIG)) as fleet:
         fleet.start()
         fleet.query(1, "CREATE DATABASE d")
         fleet.query(1, "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY)")

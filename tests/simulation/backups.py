@@ -41,7 +41,9 @@ from tests.support.faulty_bucket import KINDS, REFUSED, TIMED_OUT, FaultyBucket
 CLUSTER_ID, BACKEND = "c", ChunkBackend("s3://bucket/path")
 PAGES, CACHE_PAGES = 13, 8
 HOUR_S, DAY_S = 3600, 86_400
-OPTIONS = BackupOptions(limit_bytes=200_000, may_shorten=True, check_interval_s=240, scrub_interval_s=30 * DAY_S)
+OPTIONS = BackupOptions(
+    limit_bytes=200_000, may_shorten=True, upload_interval_s=5, check_interval_s=240, scrub_interval_s=30 * DAY_S
+)
 _VOLUME = VolumeOptions(segment_bytes=1 << 16, scrub_bytes_per_s=0, journal_bytes=0)
 _STAMP = struct.Struct("<Q")
 

@@ -41,7 +41,7 @@ class Seaweed:
     def format_config(self, path: str) -> str:
         return (
             f'[chunk_store]\nurl = "{self.medium(path).url}"\nendpoint = "{self.endpoint}"\nregion = "us-east-1"\n'
-            f'allow_http = true\ncredentials_file = "{self.credentials}"\n'
+            f'allow_http = true\ncredentials_file = "{self.credentials}"\nupload_interval_s = 1.0\n'
         )
 
     @contextmanager

@@ -25,8 +25,6 @@ from aurora_mysql.storage.checkpoints.shortening import FULL_DISK
 
 log = logging.getLogger(__name__)
 
-#: The pause between steps. It also lets the writer fail over to a machine with free space before anything is deleted.
-_STEP_S = 3.0
 #: A checkpoint also stores the chunks with the headers and the metadata.
 _MIN_CHECKPOINT_BYTES = 4 << 20
 
@@ -57,7 +55,8 @@ class DiskSpaceReclaimer:
     async def _run(self) -> None:
         last_error = ""
         while self._instance.config.shorten_windows_when_full:
-            await asyncio.sleep(_STEP_S)
+            # The pause also lets the writer fail over to a machine with free space before anything is deleted.
+            await asyncio.sleep(self._instance.config.shorten_interval_s)
             if self._term.volume.has_free_space:
                 self._full_lsn, self.wants_checkpoint = None, False
             elif self._full_lsn is None:

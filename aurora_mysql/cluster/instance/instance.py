@@ -166,7 +166,8 @@ class Instance(InstanceContext):
 
     async def _wait_until_caught_up(self) -> None:
         assert self.receiver is not None
-        await wait_until_caught_up(self.engine, self.receiver, self.volume_reader.recoverable_vdl)
+        settled_vdl = self.volume_reader.recoverable_vdl
+        await wait_until_caught_up(self.engine, self.receiver, settled_vdl, self.config.writer_wait_s)
         self.engine.row_store.mark_current()
         async with self._role_lock:
             await self._listen_on_own_address()

@@ -98,6 +98,7 @@ class WriterTerm:
             BackupOptions(
                 config.redo_limit_bytes,
                 config.shorten_windows_when_full,
+                config.bucket_upload_interval_s,
                 config.bucket_check_interval_s,
                 config.bucket_scrub_interval_s,
             ),

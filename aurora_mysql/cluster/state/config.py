@@ -97,6 +97,7 @@ class ClusterConfig:
     backtrack_window_s: float = 86_400.0
     redo_limit_bytes: int = 4 << 30
     shorten_windows_when_full: bool = True
+    shorten_interval_s: float = 3.0
     chunk_store_url: str = ""
     chunk_store_endpoint: str = ""
     chunk_store_region: str = ""
@@ -104,6 +105,7 @@ class ClusterConfig:
     chunk_store_credentials_file: str = ""
     chunk_store_ca: str = ""
     chunk_store_key: str = ""
+    bucket_upload_interval_s: float = 5.0
     bucket_check_interval_s: float = 240.0
     bucket_scrub_interval_s: float = 30 * 86_400.0
     s3_locations: str = ""
@@ -133,6 +135,7 @@ class ClusterConfig:
     stall_timeout_s: float = 10.0
     busy_timeout_s: float = 120.0
     warm_timeout_s: float = 30.0
+    writer_wait_s: float = 4.0
     drain_timeout_s: float = 5.0
     machine_timeout_s: float = 0.0
     target_cpu_percent: float = 0.0
@@ -316,6 +319,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "backtrack_window_s": "backtrack_window_s",
         "redo_limit_bytes": "redo_limit_bytes",
         "shorten_windows_when_full": "shorten_windows_when_full",
+        "shorten_interval_s": "shorten_interval_s",
     },
     "chunk_store": {
         "url": "chunk_store_url",
@@ -325,6 +329,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "credentials_file": "chunk_store_credentials_file",
         "ca": "chunk_store_ca",
         "key": "chunk_store_key",
+        "upload_interval_s": "bucket_upload_interval_s",
         "check_interval_s": "bucket_check_interval_s",
         "scrub_interval_s": "bucket_scrub_interval_s",
     },
@@ -362,6 +367,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "stall_timeout_s": "stall_timeout_s",
         "busy_timeout_s": "busy_timeout_s",
         "warm_timeout_s": "warm_timeout_s",
+        "writer_wait_s": "writer_wait_s",
         "drain_timeout_s": "drain_timeout_s",
         "machine_timeout_s": "machine_timeout_s",
     },

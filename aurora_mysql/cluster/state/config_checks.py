@@ -60,6 +60,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "commit_timeout_s": (0.1, 3600),
     "checkpoint_interval_s": (1, 86_400),
     "scrub_interval_s": (0.1, 30 * 86_400),
+    "bucket_upload_interval_s": (0.1, 30),  # a lag of 60 s counts as a problem of the backups
     "bucket_check_interval_s": (0.1, 86_400),
     "bucket_scrub_interval_s": (0.1, 3650 * 86_400),
     "scrub_bytes_per_s": (0, 1 << 40),
@@ -67,6 +68,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "backup_retention_s": (0, 35 * 86_400),
     "backtrack_window_s": (0, 72 * 3600),
     "redo_limit_bytes": (0, 1 << 47),
+    "shorten_interval_s": (0.1, 3600),
     "key_check_interval_s": (0.1, 86_400),
     "key_grace_s": (0, 30 * 86_400),
     "duckdb_threads": (1, 256),
@@ -85,6 +87,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "stall_timeout_s": (1, 600),
     "busy_timeout_s": (1, 86_400),
     "warm_timeout_s": (0, 60),  # the requests that wait for it time out after 90 s or more
+    "writer_wait_s": (0.1, 30),
     "drain_timeout_s": (0, 3600),
     "target_cpu_percent": (0, 100),
     "target_connections": (0, 100_000),

@@ -43,10 +43,9 @@ def test_oldest_checkpoints_are_dropped_first_and_snapshots_kept(store: Checkpoi
 
 @pytest.mark.parametrize(("is_enabled", "oldest_lsn"), [(True, 3), (False, 1)])
 def test_window_shrinks_only_if_allowed_and_until_space_is_free(
-    store: CheckpointStore, monkeypatch: pytest.MonkeyPatch, is_enabled: bool, oldest_lsn: int
+    store: CheckpointStore, is_enabled: bool, oldest_lsn: int
 ) -> None:
-    monkeypatch.setattr(full_disk, "_STEP_S", 0.001)
-    config = ClusterConfig(shorten_windows_when_full=is_enabled)
+    config = ClusterConfig(shorten_windows_when_full=is_enabled, shorten_interval_s=0.001)
     instance, term = Mock(config=config, checkpoints=store, data_bytes=AsyncMock()), Mock()
     term.volume.has_free_space, term.changed_lsn, instance.engine.visible_lsn = False, 0, 6
     term.collect = AsyncMock(side_effect=lambda below_lsn, _: setattr(term.volume, "has_free_space", below_lsn > 3))
@@ -66,13 +65,13 @@ def test_window_shrinks_only_if_allowed_and_until_space_is_free(
 
 @pytest.mark.parametrize(("changed_lsn", "wants_checkpoint"), [(0, False), (5, False), (7, True)])
 def test_only_changes_to_the_data_need_new_checkpoints(
-    store: CheckpointStore, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, changed_lsn: int, wants_checkpoint: bool
+    store: CheckpointStore, tmp_path: Path, changed_lsn: int, wants_checkpoint: bool
 ) -> None:
     """The binary log has committed its progress since the checkpoints at 5 and 6, and later lets go of their redo."""
-    monkeypatch.setattr(full_disk, "_STEP_S", 0.001)
     while store.drop_older_half():
         store.record_shortening("full_disk")
-    instance = Mock(config=ClusterConfig(), checkpoints=store, data_bytes=AsyncMock(), engine=AsyncMock(visible_lsn=5))
+    config = ClusterConfig(shorten_interval_s=0.001)
+    instance = Mock(config=config, checkpoints=store, data_bytes=AsyncMock(), engine=AsyncMock(visible_lsn=5))
     instance.engine.column_store.path = tmp_path / "file"
     term = Mock(changed_lsn=changed_lsn, collect=AsyncMock(), reserve=AsyncMock(estimate_new_chunks=lambda: 0))
     term.volume.has_free_space = False
