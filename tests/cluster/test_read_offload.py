@@ -203,10 +203,11 @@ def test_offload_port_requires_token(cluster: Cluster) -> None:
         finally:
             writer.close()
 
-    assert ports
-    for port in ports:
-        if port not in {p for _, p in cluster.endpoints.values()}:
-            assert asyncio.run(ask(port)) == b""
+    async def ask_all() -> list[bytes]:
+        """Ask all ports at once, because those of other protocols stay silent until the timeout."""
+        return await asyncio.gather(*map(ask, set(ports) - {port for _, port in cluster.endpoints.values()}))
+
+    assert set(asyncio.run(ask_all())) == {b""}
 
 
 def _sockets(pid: int) -> Iterator[str]:
