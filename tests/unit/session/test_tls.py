@@ -14,6 +14,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.errors import ConfigError, mysql_error
+from aurora_mysql.network import certificates
 from aurora_mysql.session.mysql.protocol.constants import CLIENT_SSL
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import HandshakeLimiter, LoginKey, TlsChannel, ensure_secret_file, server_context
@@ -45,6 +46,12 @@ def test_a_damaged_login_key_is_refused_unless_it_still_works(tmp_path: Path) ->
         else:
             assert key.decrypt(key.encrypt(b"password")) == b"password"
     assert refused >= 256 // 8  # at least the bytes of the modulus
+
+
+def test_a_login_key_of_another_algorithm_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "login-key.pem").write_text(certificates.new_key())
+    with pytest.raises(ConfigError, match="login key is not an RSA key"):
+        LoginKey(tmp_path)
 
 
 def test_instances_that_start_together_generate_one_key(tmp_path: Path) -> None:

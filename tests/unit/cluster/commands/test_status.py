@@ -81,6 +81,17 @@ def make_volume(missing: int = 0, **overrides: Any) -> dict[str, Any]:
         ({"volume": make_volume(missing=3)}, "unavailable", "only 3 storage copies are usable, and writes need 4"),
         ({"volume": make_volume(disk={"is_full": True})}, "unavailable", "the disk is full"),
         ({"volume": make_volume(chunk_scrub={"lost": 2})}, "degraded", "unrecoverable chunks: 2"),
+        (
+            {"volume": make_volume(usage={"left_bytes": 0})},
+            "degraded",
+            "the volume has reached its size limit (max_bytes)",
+        ),
+        (
+            {"volume": make_volume(archive={"lag_s": 61, "error": "slow"})},
+            "degraded",
+            "the backup is 61 s behind: slow",
+        ),
+        ({"router": {"state": "starting"}}, "degraded", "the router is starting"),
         ({"volume": None}, "degraded", "the writer did not report the state of its storage"),
         ({"machines": make_machines("lost")}, "degraded", "m2: lost"),
         ({"machines": make_machines(etcd="degraded: etcd on m2 is failing")}, "degraded", "etcd: m2 is failing"),

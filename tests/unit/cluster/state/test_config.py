@@ -57,6 +57,16 @@ SAMPLE = ROOT / "conf" / "cluster.toml"
         ('[cluster]\ndata_dir = "C:\\data"\n', "write a path with / or in single quotes"),
         ("[cluster]\ndata_dir = '$NO_SUCH_VARIABLE/data'\n", "data_dir: $NO_SUCH_VARIABLE is not set"),
         ("[cluster]\ndata_dir = '~nobody-here/data'\n", "there is no home directory for ~nobody-here"),
+        ("[cluster]\nlog_level = 'LOUD'\n", "it must be DEBUG, INFO, WARNING or ERROR"),
+        ("[engine]\ndisk_cache_bytes = '1M'\n", "it must be 0, or at least 64 MiB"),
+        (f"[endpoints]\nsocket = '/{'s' * 110}'\n", "bytes at most"),
+        ("[logs]\nserver_audit_events = 'EVERYTHING'\n", "server_audit_events may list only"),
+        ("[cloudwatch]\nexports = 'everything'\n", "exports may list only"),
+        ("[tls]\nenabled = false\nrequire_secure_transport = true\n", "require_secure_transport needs tls enabled"),
+        ("[manager]\nhost = '0.0.0.0'\n", "requires tls_cert and tls_key"),
+        ("[manager]\nregion = 'US East'\n", "it must be a name such as us-east-1"),
+        ("[manager]\ncluster_backups = 'bucket'\n", "write s3://bucket/path"),
+        ("[manager]\ncluster_network = 'nowhere'\n", "cluster_network must be a range"),
     ],
 )
 def test_bad_configuration_gives_a_clear_message(tmp_path: Path, text: str, message: str) -> None:
