@@ -32,48 +32,76 @@ SYSTEM = {
     "tests/simulation": "the long simulations of storage and bucket faults",
     "tests/unit/test_packaging.py": "building the wheel",
 }
-#: The beginnings of the ids of the tests below those paths that the default tier runs. They use the main features
-#: without root, with real processes and clients.
+#: The beginnings of the ids of the tests below those paths that the default tier runs. Between them, they use each
+#: feature that needs no root, with real processes and clients.
 SMOKE = (
+    # Clients and tools
     "tests/clients/test_async_drivers.py",
-    "tests/clients/test_load_data.py",
+    "tests/clients/test_load_data.py::test_a_bulk_load_is_seen_by_keys_by_scans_and_by_readers",
+    "tests/clients/test_load_data.py::test_outfile_round_trip",
     "tests/clients/test_orm_application.py",
     "tests/clients/test_prepared_statements.py",
-    "tests/cluster/test_backtrack.py::test_schema_changes_go_back_and_forward",
-    "tests/cluster/test_basic_usage.py",
-    "tests/cluster/test_encryption.py::test_missing_key_stops_cluster_until_restored",
-    "tests/cluster/test_events.py",
-    "tests/cluster/test_metrics.py",
-    "tests/cluster/test_object_store.py",
-    "tests/cluster/test_query_logs.py",
-    "tests/cluster/test_read_offload.py::test_many_rows_and_prepared_statements",
-    "tests/cluster/test_released_data.py::test_released_data_opens[1cd772d/plain",
-    "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
-    "tests/cluster/test_routing.py::test_a_read_sees_commits_of_other_connections",
-    "tests/cluster/test_routing.py::test_writes_and_locking_reads_run_on_the_writer",
-    "tests/cluster/test_security_groups.py",
+    "tests/clients/test_tools.py::test_dump_of_databases_and_of_rows",
     "tests/cluster/test_temporary_cluster.py::test_reset_undoes_what_a_test_left_behind",
-    "tests/cluster/test_upgrade.py::test_sessions_survive_upgrade[1]",
-    "tests/faults/test_copies.py::test_two_lost_copies_are_repaired_without_client_errors",
-    "tests/faults/test_ledger.py::test_the_writer_dies_or_hangs",
+    # SQL, transactions and schema changes
+    "tests/cluster/test_events.py",
+    "tests/cluster/test_online_alter.py::test_next_writer_drops_the_copy",
+    "tests/cluster/test_persisted_variables.py",
     "tests/golden/collations",
     "tests/golden/test_cases.py::test_cases_match_mysql[text-applications/",
     "tests/golden/transactions/test_scripts.py::test_transaction_script_matches_mysql[isolation-",
     "tests/golden/transactions/test_scripts.py::test_transaction_script_matches_mysql[locking-",
+    # Readers, routing, write forwarding and analytics
+    "tests/cluster/test_basic_usage.py",
+    "tests/cluster/test_read_offload.py::test_the_second_run_of_a_heavy_read_goes_to_a_reader",
+    "tests/cluster/test_routing.py::test_a_compressed_session_reaches_readers_and_the_writer",
+    "tests/cluster/test_routing.py::test_a_prepared_xa_transaction_survives_a_failover",
+    "tests/cluster/test_routing.py::test_a_read_sees_commits_of_other_connections",
+    "tests/cluster/test_routing.py::test_writes_and_locking_reads_run_on_the_writer",
+    # Failover and storage faults
+    "tests/faults/test_copies.py::test_two_lost_copies_are_repaired_without_client_errors",
+    "tests/faults/test_fault_injection.py::test_failed_reader_lags_and_then_catches_up",
+    "tests/faults/test_ledger.py::test_the_writer_dies_or_hangs",
+    "tests/simulation/test_simulator.py::test_guarantees_hold_under_random_faults[0]",
+    # Backups
+    "tests/cluster/test_backtrack.py::test_schema_changes_go_back_and_forward",
+    "tests/cluster/test_object_store.py",
+    "tests/cluster/test_released_bucket.py::test_released_bucket_is_restored[1cd772d/plain.tar.zst-last]",
+    "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
+    # Security
+    "tests/clients/test_protocol_clients.py::test_login_over_tls_with_a_verified_certificate",
+    "tests/cluster/test_encryption.py::test_missing_key_stops_cluster_until_restored",
+    "tests/cluster/test_security_groups.py",
+    "tests/manager/test_iam.py",
+    "tests/manager/test_iam_login.py::test_iam_login",
+    # Operation, monitoring and upgrades
+    "tests/cluster/test_detached_start.py::test_start_returns_when_the_urls_work",
+    "tests/cluster/test_metrics.py",
+    "tests/cluster/test_query_logs.py",
+    "tests/cluster/test_released_data.py::test_released_data_opens[1cd772d/plain",
+    "tests/cluster/test_upgrade.py::test_sessions_survive_upgrade[1]",
+    "tests/cluster/test_verify.py",
+    # The AWS APIs and the console
+    "tests/manager/test_auto_scaling.py::test_a_policy_adds_and_removes_a_reader_without_errors_for_clients",
     "tests/manager/test_cloudwatch.py",
     "tests/manager/test_console.py",
     "tests/manager/test_data_api.py",
-    "tests/manager/test_iam.py",
+    "tests/manager/test_network.py",
     "tests/manager/test_notifications.py",
     "tests/manager/test_parameter_groups.py",
+    "tests/manager/test_production.py::test_the_command_line_and_the_api_show_one_list_of_snapshots",
     "tests/manager/test_rds_lifecycle.py",
     "tests/manager/test_secrets.py",
+    # Migration and replication
     "tests/migration/test_migrate.py::test_a_cluster_with_other_databases_stays_writable_for_them",
-    "tests/postgresql/test_copy.py",
-    "tests/postgresql/test_protocol.py",
     "tests/replication/test_replica.py::test_xa_transactions",
     "tests/replication/test_source.py::test_accounts_are_replicated_without_their_passwords",
-    "tests/simulation/test_simulator.py::test_guarantees_hold_under_random_faults[0]",
+    # The PostgreSQL endpoint
+    "tests/postgresql/test_copy.py",
+    "tests/postgresql/test_drivers.py::test_asyncpg",
+    "tests/postgresql/test_drivers.py::test_psycopg",
+    "tests/postgresql/test_protocol.py",
+    "tests/postgresql/test_schema_transactions.py::test_statements_of_one_query_are_one_transaction",
 )
 #: Of all other files, the default tier has the fastest, until their stored durations add up to this.
 UNIT_BUDGET_S = 150.0
