@@ -63,7 +63,8 @@ def test_written_ranges_are_found_without_seek_data(tmp_path: Path) -> None:
 
 def run_supervisor(path: Path, members: list[InstanceSpec], condition: Callable[[], Awaitable[None]]) -> None:
     """Run a supervisor until `condition` returns or the supervisor raises."""
-    config, directory = ClusterConfig(), DataDir(path)
+    # A supervisor that fails leaves its manager running for the next supervisor.
+    config, directory = ClusterConfig(manager=False), DataDir(path)
     state = directory.initialise(config)
     state.members = members
 
