@@ -17,12 +17,12 @@ from tests.support.durations import load_durations
 #: The paths of the system tier, each with what it tests beyond the default tier. The longest matching path applies.
 SYSTEM = {
     "tests/clients": "more drivers, ORMs and client tools",
-    "tests/cluster": "real clusters under load, buckets, and the data of earlier releases",
+    "tests/cluster": "more of real clusters under load, of buckets, and of the data of earlier releases",
     "tests/cluster/test_external_etcd.py": "several machines, regions and etcd",
     "tests/cluster/test_pages.py": "the manual's commands",
     "tests/cluster/test_service.py": "the systemd service",
     "tests/cluster/test_upgrade_from_release.py": "rolling upgrades from the last release",
-    "tests/faults": "paused processes, power loss, full disks and other faults",
+    "tests/faults": "more faults, such as power loss, full disks and paused readers",
     "tests/golden": "all recorded cases, on every execution path",
     "tests/machines": "several machines, regions and etcd",
     "tests/manager": "more of the API, and the web console in a browser",
@@ -39,7 +39,8 @@ SMOKE = (
     "tests/clients/test_async_drivers.py",
     "tests/clients/test_load_data.py::test_a_bulk_load_is_seen_by_keys_by_scans_and_by_readers",
     "tests/clients/test_load_data.py::test_outfile_round_trip",
-    "tests/clients/test_orm_application.py",
+    "tests/clients/test_orm_application.py::test_orm_writes_reads_and_reflects",
+    "tests/clients/test_orm_application.py::test_other_drivers[connector]",
     "tests/clients/test_prepared_statements.py",
     "tests/clients/test_tools.py::test_dump_of_databases_and_of_rows",
     "tests/cluster/test_temporary_cluster.py::test_reset_undoes_what_a_test_left_behind",
@@ -159,6 +160,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     if sum(map(config.getoption, _OPTIONS)) > 1:
         raise pytest.UsageError("--quick, --system and --all exclude each other")
+    if config.getoption("store_durations") and not _runs_whole_files(config):
+        raise pytest.UsageError("--store-durations needs whole files: pass --all or paths, and select no single tests")
     if missing := [str(path) for path in (*SYSTEM, *_SMOKE_PATHS, *QUICK) if not (config.rootpath / path).exists()]:
         raise pytest.UsageError(f"tests/support/tiers.py lists paths that don't exist: {', '.join(missing)}")
 
@@ -167,6 +170,12 @@ def _get_tier(config: pytest.Config) -> str:
     """Return "quick", "default", "system" or "all"."""
     named = next((tier for tier in _OPTIONS if config.getoption(tier)), None)
     return named or ("all" if config.args_source == pytest.Config.ArgsSource.ARGS else "default")
+
+
+def _runs_whole_files(config: pytest.Config) -> bool:
+    """Return whether each file runs the same tests as in CI."""
+    changes = (config.getoption(name, None) for name in ("keyword", "markexpr", "deselect", "lf", "exhaustive"))
+    return _get_tier(config) == "all" and not any(changes) and not any("::" in path for path in config.args)
 
 
 def _leads_to(path: Path, wanted: Path) -> bool:
@@ -195,7 +204,11 @@ def _is_system_test(item: pytest.Item) -> bool:
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if (tier := _get_tier(config)) != "all":
-        items[:] = [item for item in items if _is_system_test(item) == (tier == "system")]
+        by_tier = defaultdict(list)
+        for item in items:
+            by_tier[_is_system_test(item)].append(item)
+        items[:] = by_tier[tier == "system"]
+        config.hook.pytest_deselected(items=by_tier[tier != "system"])
 
 
 @pytest.hookimpl(tryfirst=True, wrapper=True)
@@ -206,7 +219,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         lines.append("`scripts/test --system` adds:")
         lines += [f"  {feature}" for feature in (*dict.fromkeys(SYSTEM.values()), SLOW_UNIT_TESTS, MACHINE_DEPENDENT)]
     if tier in ("quick", "system"):
-        lines.append("`scripts/test` runs the fast unit tests, and the main features with real processes.")
+        lines.append("`scripts/test` runs the fast unit tests, and each feature with real processes.")
     skipped_files = defaultdict(set)
     for report in terminalreporter.stats.get("skipped", ()):
         skipped_files[report.longrepr[2].removeprefix("Skipped: ")].add(report.nodeid.partition("::")[0])

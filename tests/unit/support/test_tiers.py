@@ -48,6 +48,7 @@ def run_pytest(project: Path, *arguments: str) -> tuple[set[str], str]:
 def test_the_default_tier_lists_the_features_of_the_system_tier(project: Path) -> None:
     names, output = run_pytest(project)
     assert names == {"test_unit", "test_smoke", "test_the_writer_dies_or_hangs"}
+    assert "3 passed, 2 deselected" in output
     assert all(feature in output.partition("not tested")[2] for feature in tiers.SYSTEM.values())
 
 
@@ -67,6 +68,20 @@ def test_one_run_has_both_tiers_and_stores_their_durations(project: Path, tmp_pa
     assert len(run_pytest(copy, "--all", "--store-durations")[0]) == 8
     stored = durations.load_durations(copy)
     assert stored.keys() == FILES.keys() and stored["tests/unit/test_slow.py"].total_s < tiers.UNIT_BUDGET_S
+
+
+@pytest.mark.parametrize("selection", [(), ("--all", "-k", "unit"), ("tests/unit/test_plain.py::test_unit",)])
+def test_the_duration_of_a_part_of_a_file_is_not_stored(project: Path, selection: tuple[str, ...]) -> None:
+    before = (project / durations.FILE).read_text()
+    with pytest.raises(subprocess.CalledProcessError) as caught:
+        run_pytest(project, "--store-durations", *selection)
+    assert caught.value.returncode == pytest.ExitCode.USAGE_ERROR
+    assert (project / durations.FILE).read_text() == before
+
+
+def test_two_tiers_are_refused_before_anything_is_installed() -> None:
+    done = subprocess.run([ROOT / "scripts/test", "--quick", "--all", "--dry-run"], capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (1, "--quick, --system and --all exclude each other.\n")
 
 
 def test_files_that_exceed_their_duration_by_half_are_named() -> None:
