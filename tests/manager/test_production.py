@@ -17,7 +17,7 @@ import pytest
 
 from aurora_mysql.cluster.state.instance_list import free_port
 from tests.manager.test_backups import add_instance, delete_clusters, refuse, wait_for_snapshot
-from tests.support.certificates import write_certificate
+from tests.support.certificate_files import write_certificate
 from tests.support.cluster import wait_for
 from tests.support.console import ConsoleClient, get_administrator_key
 from tests.support.greeting import is_greeted
@@ -38,7 +38,7 @@ def objects():
 @pytest.fixture(scope="module")
 def site(tmp_path_factory, objects):
     directory = tmp_path_factory.mktemp("production")
-    certificate, key = write_certificate(directory, map(str, NETWORK))
+    certificate, key = write_certificate(directory / "own", *map(str, NETWORK), is_authority=True)
     config = f"""
         [manager]
         cluster_network = "{NETWORK}"
