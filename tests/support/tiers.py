@@ -105,7 +105,7 @@ SMOKE = (
     "tests/postgresql/test_schema_transactions.py::test_statements_of_one_query_are_one_transaction",
 )
 #: Of all other files, the default tier has the fastest, until their stored durations add up to this.
-UNIT_BUDGET_S = 150.0
+UNIT_BUDGET_S = 100.0
 SLOW_UNIT_TESTS = "the slower unit tests"
 #: Outside `SMOKE`, a test with a `skipif` mark belongs to the system tier, because it depends on the machine.
 MACHINE_DEPENDENT = "single tests that need root or a program, such as the alert rules and comparisons with live MySQL"
