@@ -90,6 +90,8 @@ SMOKE = (
     "tests/manager/test_network.py",
     "tests/manager/test_notifications.py",
     "tests/manager/test_parameter_groups.py",
+    "tests/manager/test_production.py::test_only_a_subnet_group_of_the_open_vpc_opens_a_cluster_and_only_to_its_groups",
+    "tests/manager/test_production.py::test_a_role_gives_access_to_s3",
     "tests/manager/test_production.py::test_the_command_line_and_the_api_show_one_list_of_snapshots",
     "tests/manager/test_rds_lifecycle.py",
     "tests/manager/test_secrets.py",
