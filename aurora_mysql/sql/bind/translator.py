@@ -256,7 +256,10 @@ class Translator:
                 if self.state is None or outer is not self.state.scope:
                     return self.expr(item, outer)
                 self.state.outer_reads.add(id(node))
-                return replace(self.state.translated[id(item)])
+                translated = self.state.translated[id(item)]
+                e = replace(translated)
+                e.read_value = translated.read_value
+                return e
         return None
 
     def owner_of(self, node: exp.Expression, scope: Scope) -> Scope:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from types import EllipsisType
 
 from aurora_mysql.sql.lower_duckdb import expression
 from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
@@ -29,6 +30,8 @@ class Implicit:
 
     duckdb_type: str
     to_sql: Callable[[ExpressionTranslator, Sequence[TypedSql]], str]
+    #: Returns the value for the row executor, or an ellipsis for the session's token. None if it needs the session.
+    get_value: Callable[[Sequence[TypedSql]], bool | EllipsisType] | None = None
 
 
 def is_case_sensitive(args: Sequence[TypedSql]) -> bool:
@@ -60,5 +63,7 @@ JSON_VALUE = Parameter("VARCHAR", expression.as_json)
 DOCUMENT = Parameter("VARCHAR", expression.as_document)
 
 #: The token with which `conversion_warning` reaches the session.
-WARNINGS = Implicit("BIGINT", lambda translator, args: WARN)
-CASE_SENSITIVE = Implicit("BOOLEAN", lambda translator, args: "TRUE" if is_case_sensitive(args) else "FALSE")
+WARNINGS = Implicit("BIGINT", lambda translator, args: WARN, lambda args: ...)
+CASE_SENSITIVE = Implicit(
+    "BOOLEAN", lambda translator, args: "TRUE" if is_case_sensitive(args) else "FALSE", is_case_sensitive
+)

@@ -148,10 +148,12 @@ class Function:
     sql: str | None = None
     #: The name under which DuckDB calls `evaluate`. Old writers send these names to new readers, so never change one.
     udf: str | None = None
-    #: The SQL of the default arguments for the last of `args`.
-    defaults: tuple[str, ...] = ()
+    #: The default arguments for the last of `args`.
+    defaults: tuple[str | bytes | int, ...] = ()
 
     duckdb_hook: DuckDbHook | None = None
+    #: The hook's SQL has the value of `evaluate` for all arguments, so the row executor may call `evaluate` instead.
+    hook_equals_body: bool = False
     duckdb_syntax_hook: DuckDbSyntaxHook | None = None
 
     def duckdb(self, hook: _Hook) -> _Hook:
@@ -181,11 +183,15 @@ class Function:
         values = (node.args.get(key) for key in self.syntax.get(type(node), ("expressions",)))
         return [arg for value in values if value is not None for arg in (value if isinstance(value, list) else [value])]
 
+    def list_defaults(self, count: int) -> tuple[str | bytes | int, ...]:
+        """Return the defaults of the parameters that a call with `count` arguments omits."""
+        missing = len(self.args) - count
+        return self.defaults[-missing:] if missing > 0 else ()
+
     def coerce(self, args: Sequence[TypedSql]) -> list[str]:
         """Return the SQL of the coerced arguments, followed by the defaults of omitted ones."""
         coerced = [parameter.to_sql(arg) for parameter, arg in zip(self.parameters(len(args)), args, strict=True)]
-        missing = len(self.args) - len(args)
-        return [*coerced, *self.defaults[-missing:]] if missing > 0 else coerced
+        return [*coerced, *map(_default_sql, self.list_defaults(len(args)))]
 
     def udf_call(self, translator: ExpressionTranslator, args: Sequence[TypedSql]) -> str:
         """Return the SQL that calls `evaluate`."""
@@ -218,11 +224,14 @@ class Function:
         if self.bytewise is not None and is_binary_operation(args[self.bytewise]):
             pairs = zip(self.parameters(len(args)), args, strict=True)
             texts = [to_byte_text(arg) if parameter is STRING else arg for parameter, arg in pairs]
-            return from_byte_text(self.call(translator, texts, name), args[self.bytewise])
+            on_bytes = from_byte_text(self.call(translator, texts, name), args[self.bytewise])
+            on_bytes.is_udf_call = False
+            return on_bytes
         if self.compares is not None:
             args = [search_operand(arg) for arg in args]
             check_mix(translator.builder, args[self.compares], name)
         result = None if self.duckdb_hook is None else self.duckdb_hook(translator, args)
+        is_udf_call = result is None and self.sql is None
         if result is None:
             result = self.udf_call(translator, args) if self.sql is None else self.sql.format(*self.coerce(args))
         if isinstance(result, str):
@@ -230,6 +239,7 @@ class Function:
             result = TypedSql(result, self.result_type([arg.type for arg in args]), one_case=one_case)
         if result.type.kind == "binary" and (callable(self.returns) or self.passes_argument):
             result = replace(result, is_implicit=any(map(is_implicit_binary, args)))
+        result.is_udf_call = is_udf_call
         return derive_call_collation(translator.builder, args, result, self.joins)
 
 
@@ -259,7 +269,7 @@ def builtin(
         explicit = tuple(parameter for parameter in args if isinstance(parameter, Parameter))
         implicit = tuple(parameter for parameter in args if isinstance(parameter, Implicit))
         declared = list(inspect.signature(evaluate).parameters.values())[: len(explicit)]
-        defaults = tuple(_default_sql(p.default) for p in declared if p.default is not p.empty)
+        defaults = tuple(p.default for p in declared if p.default is not p.empty)
         properties.setdefault("min_args", len(explicit) - len(defaults))
         properties.setdefault("max_args", UNLIMITED if "rest" in properties else len(explicit))
         if has_udf and "sql" not in properties:

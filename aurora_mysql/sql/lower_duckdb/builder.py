@@ -21,7 +21,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.parameters import Now, ParamSource, warning_token
+from aurora_mysql.sql.lower_duckdb.parameters import Now, ParamSource, SessionSource, warning_token
 from aurora_mysql.sql.lower_duckdb.scope import ResolvedNames
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.result import Value
@@ -165,6 +165,15 @@ class Builder:
             if not callable(source):
                 self._numbers[source] = number
         return f"\x01{number}\x01"
+
+    def bind_session_value(self, source: SessionSource, t: types.SqlType, *, is_long: bool = False) -> TypedSql:
+        """Return the value that `source` reads in each execution. It `is_long` if it may be a string of any length."""
+        placeholder = self.param(source)
+        if is_long:
+            self.long_strings.add(placeholder)
+        e = TypedSql(f"CAST({placeholder} AS {types.duckdb_type(t)})", t)
+        e.read_value = source
+        return e
 
     def may_be_long(self, sql: str) -> bool:
         """Return True if `sql` references a string that may be as long as max_allowed_packet."""

@@ -15,7 +15,7 @@ from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.tree import BranchValue, Expr
 from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam, number_warning, string_double
+from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam, SessionSource, number_warning, string_double
 from aurora_mysql.sql.result_types import display_length
 
 _Converted = TypeVar("_Converted", str, "TypedSql")
@@ -93,6 +93,10 @@ class TypedSql:
     bound: Expr | None = field(default=None, init=False)
     #: For a binary literal that is valid UTF-8, the same literal as a character string.
     as_text: TypedSql | None = field(default=None, init=False)
+    #: Set for a value that is constant during an execution, such as a variable: reads it from the session.
+    read_value: SessionSource | None = field(default=None, init=False)
+    #: The expression is a call of a built-in function's Python body, to which its DuckDB hook has added nothing.
+    is_udf_call: bool = field(default=False, init=False)
     #: Set for a DECIMAL whose scale depends on the row. A changed copy has the scale of its type.
     branch_text: BranchText | None = field(default=None, init=False)
 

@@ -267,7 +267,4 @@ def bound_value(builder: Builder, value: Any, source: Any) -> TypedSql:
     if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
         return wide_decimals.literal(f"{value:f}")
     t = value_type(value)
-    placeholder = builder.param(source)
-    if t.textual:
-        builder.long_strings.add(placeholder)
-    return TypedSql(f"CAST({placeholder} AS {types.duckdb_type(t)})", t)
+    return builder.bind_session_value(source, t, is_long=t.textual)

@@ -47,7 +47,9 @@ _MAX_INLINE_CHARS = 1 << 15
 #: Matches integers that may fit in 64 bits.
 _INTEGER = re.compile(r"\s*[-+]?[0-9]{1,20}\s*", re.ASCII)
 _DECIMAL = re.compile(r"\s*([-+]?)([0-9]+)(?:\.([0-9]*))?\s*", re.ASCII)
-ParamSource = int | ConvertedParam | Now | Callable[["SessionContext", "Transaction | None"], Value]
+#: Reads a value from the session when a statement runs.
+SessionSource = Callable[["SessionContext", "Transaction | None"], Value]
+ParamSource = int | ConvertedParam | Now | SessionSource
 
 
 def diagnostics(ctx: SessionContext) -> Diagnostics:

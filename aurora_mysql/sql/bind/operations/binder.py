@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from decimal import Decimal
 
@@ -18,8 +17,6 @@ from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.lower_duckdb.operators import COMPARISONS
-
-_SESSION_VALUE = re.compile("CAST\\(\x01(\\d+)\x01 AS [A-Z0-9(,)]+\\)")
 
 _RULES: dict[type, Callable[[Site], Expr]] = {
     **dict.fromkeys(COMPARISONS, predicates.bind_comparison),
@@ -79,12 +76,12 @@ def _apply_rule(site: Site) -> Expr:
     if is_aggregate_name(name):
         return aggregates.bind_aggregate(site)
     site.function = FUNCTIONS.get(node.name.lower()) if isinstance(node, exp.Column) else find_function(node)
-    if match := _SESSION_VALUE.fullmatch(e.sql):
-        source, calls = site.translator.builder.sources[int(match[1])], site.translator.builder.calls
+    if (source := e.read_value) is not None:
+        calls = site.translator.builder.calls
         is_call = site.translator.builder.runs_calls_first and bool(calls) and source == calls[-1].read_result
         if is_call and calls[-1].bound is None:
             calls[-1].bound = tuple(site.values)
-        if callable(source) and (is_call or not (site.operands or is_volatile(site))):
+        if is_call or not (site.operands or is_volatile(site)):
             read = PythonFunction(lambda run: source(run.ctx, run.tx))
             if name in ("found_rows", "last_insert_id"):
                 return tree.Call(e.type, opcode={"session": name}, fallback=read)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import json
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -38,7 +37,6 @@ from aurora_mysql.sql.functions.scalar.string_search import (
     is_sensitive_language,
 )
 from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower_duckdb.expression import SESSION, WARN
 from aurora_mysql.sql.lower_duckdb.parameters import warning_token
 from aurora_mysql.sql.udf.registry import find_udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
@@ -75,17 +73,8 @@ def bind_call(site: Site, function: Function) -> Expr:
     if name in _OPCODES:
         require(name not in ("lower", "upper") or not is_language_collation(site.type.collation))
         return _call_opcode(site, _OPCODES[name])
-    # The DuckDB hooks of these functions only add a faster form, or call the body by its name.
-    is_plain = function.duckdb_hook is None or name == "bit_count" or site.result.sql.startswith("my_spatial_")
-    require(is_plain or _is_udf_call(site, function))
+    require(function.duckdb_hook is None or function.hook_equals_body or site.result.is_udf_call)
     return _call_python(site)
-
-
-def _is_udf_call(site: Site, function: Function) -> bool:
-    """Return True if the DuckDB hook has found nothing to add to the Python body."""
-    if function.udf is None or len(function.parameters(len(site.args))) != len(site.args):
-        return False
-    return site.result.sql == function.udf_call(site.translator, site.args)
 
 
 def _get_function(site: Site) -> Function:
@@ -107,15 +96,10 @@ def _find_body(site: Site) -> PythonFunction | None:
     """Return the function's Python body for converted arguments, if the values of its implicit parameters are known."""
     function = _get_function(site)
     evaluate, handles_null, is_temporal = function.evaluate, function.handles_null, site.type.temporal
-    texts = [parameter.to_sql(site.translator, site.args) for parameter in function.implicit]
-    if evaluate is None or function.returns is None:
+    implicit = [parameter.get_value(site.args) for parameter in function.implicit if parameter.get_value is not None]
+    if evaluate is None or function.returns is None or len(implicit) < len(function.implicit):
         return None
-    try:
-        implicit = [_read_constant(text) for text in texts]
-        omitted = len(function.args) - len(site.args) if implicit else 0
-        more = [*map(_read_constant, function.defaults[-omitted:] if omitted > 0 else ()), *implicit]
-    except (ValueError, SyntaxError):
-        return None
+    more = [*function.list_defaults(len(site.args)), *implicit] if implicit else []
 
     def call_body(run: Run, *arguments: Any) -> Any:
         if not handles_null and None in arguments:
@@ -126,12 +110,6 @@ def _find_body(site: Site) -> PythonFunction | None:
         return result
 
     return PythonFunction(call_body, is_slow=function.slow, is_pure=not function.slow and ... not in more)
-
-
-def _read_constant(sql: str) -> Any:
-    """Return the value of a constant in DuckDB's syntax, or an ellipsis for the session's token."""
-    known = {WARN: ..., SESSION: ..., "TRUE": True, "FALSE": False}
-    return known[sql] if sql in known else ast.literal_eval(sql)
 
 
 def _call_python(site: Site) -> Expr:
@@ -209,14 +187,10 @@ def _bind_week(site: Site, name: str) -> Expr:
 def _bind_regexp(site: Site) -> Expr:
     require(all(e.type.kind != "json" for e in site.args))
     function, values = _get_function(site), _convert_arguments(site)
-    evaluate, count, variables = (
-        function.evaluate,
-        len(function.args),
-        site.translator.builder.plan_ctx.services.variables,
-    )
+    evaluate, variables = function.evaluate, site.translator.builder.plan_ctx.services.variables
     assert evaluate is not None
-    omitted = function.defaults[len(function.defaults) - count + len(values) :] if len(values) < count else ()
-    defaults, case = list(map(_read_constant, omitted)), "" if parameters.is_case_sensitive(site.args) else "i"
+    defaults: Sequence[Any] = function.list_defaults(len(values))
+    case = "" if parameters.is_case_sensitive(site.args) else "i"
 
     def search(run: Run, *arguments: Any) -> Any:
         if None in arguments:

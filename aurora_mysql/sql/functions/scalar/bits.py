@@ -74,7 +74,7 @@ def translate_aggregate(name: str, e: TypedSql) -> TypedSql:
     return TypedSql(f"CAST(COALESCE({name}({bits}), {neutral_bits}) AS BLOB)", types.BINARY)
 
 
-@builtin("bit_count", args=(UNSIGNED,), returns=types.INT)
+@builtin("bit_count", args=(UNSIGNED,), returns=types.INT, hook_equals_body=True)
 def bit_count(bits: int) -> int:
     return bits.bit_count()
 

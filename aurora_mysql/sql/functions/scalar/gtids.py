@@ -86,7 +86,7 @@ async def _wait_for_position(
 
 def _register_wait(wait: Callable[..., Awaitable[int | None]], arity: tuple[int, int], *names: str) -> None:
     @in_duckdb(*names, arity=arity, returns=types.INT, volatility=Volatility.VOLATILE)
-    def translate(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+    def translate(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
         services = translator.builder.plan_ctx.services
         return translate_session_call(translator, lambda _, ctx, values: wait(services, ctx, *values), args)
 

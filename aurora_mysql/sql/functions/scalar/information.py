@@ -49,11 +49,9 @@ def _session_value(
     @in_duckdb(*names, arity=0, volatility=volatility, **properties)
     def function(translator: ExpressionTranslator, _: list[TypedSql]) -> TypedSql:
         read = reader(translator.builder.plan_ctx)
-        return TypedSql(
-            f"CAST({translator.builder.param(lambda ctx, tx: read(ctx))} AS {types.duckdb_type(t)})",
-            t,
-            is_system_constant=system,
-        )
+        e = translator.builder.bind_session_value(lambda ctx, tx: read(ctx), t)
+        e.is_system_constant = system
+        return e
 
 
 def _session(read: Callable[[SessionContext], Value]) -> _Reader:
@@ -114,13 +112,13 @@ def roles_graphml(_: ExpressionTranslator, __: list[TypedSql]) -> str:
     returns=types.UINT,
     volatility=lambda count: Volatility.VOLATILE if count else Volatility.SESSION_STATE,
 )
-def last_insert_id(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+def last_insert_id(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
     """With an argument, return it and store it as if it had been generated."""
     if not args:
-        return f"CAST({translator.builder.param(lambda ctx, tx: ctx.last_insert_id)} AS UBIGINT)"
+        return translator.builder.bind_session_value(lambda ctx, tx: ctx.last_insert_id, types.UINT)
     value = translator.constant(args[0])
     if isinstance(value, int):
-        return f"CAST({translator.builder.param(lambda ctx, _: store_insert_id(ctx, value))} AS UBIGINT)"
+        return translator.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT)
 
     async def store(_: Any, ctx: SessionContext, values: list[Any]) -> int | None:
         store_insert_id(ctx, values[0])
@@ -164,7 +162,7 @@ def translate_session_call(
     translator: ExpressionTranslator,
     run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]],
     args: list[TypedSql],
-) -> str:
+) -> str | TypedSql:
     """Return SQL for the integer result of `run`. It runs once before the query, unless it depends on the row."""
     builder, arguments = translator.builder, [translator.expand_shared(arg.sql) for arg in args]
     if any(map(referenced_tables, arguments)):
@@ -172,7 +170,7 @@ def translate_session_call(
     builder.calls.append(
         call := SessionCall(len(builder.calls), run, [builder.finish(f"SELECT {sql}") for sql in arguments])
     )
-    return f"CAST({builder.param(call.read_result)} AS BIGINT)"
+    return builder.bind_session_value(call.read_result, types.INT)
 
 
 def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
@@ -183,7 +181,7 @@ def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
         return await result if isinstance(result, Awaitable) else result
 
     @_action(name, arity=arity)
-    def function(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+    def function(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
         return translate_session_call(translator, run, args)
 
 

@@ -104,7 +104,7 @@ def makedate(year: int, day_of_year: int) -> dt.date | None:
         return None
 
 
-@builtin("maketime", args=(INT, INT, DOUBLE, WARNINGS), returns=types.time())
+@builtin("maketime", args=(INT, INT, DOUBLE, WARNINGS), returns=types.time(), hook_equals_body=True)
 def maketime(hours: int, minutes: int, seconds: float, warn: int) -> dt.timedelta | None:
     if not 0 <= minutes <= 59 or not 0 <= seconds < 60:
         return None
@@ -140,6 +140,7 @@ def time_to_sec(value: dt.timedelta) -> int:
     args=(DATETIME, STRING, STRING),
     returns=lambda arg_types: types.datetime(arg_types[0].scale),
     udf="my_convert_timestamp",
+    hook_equals_body=True,
 )
 def convert_tz(value: dt.datetime, source: str, target: str) -> dt.datetime | str | None:
     """A value outside the range of TIMESTAMP is returned unchanged."""

@@ -52,7 +52,7 @@ def spatial(
         properties.setdefault("min_args", sum(parameter.default is parameter.empty for parameter in declared))
         properties.setdefault("max_args", UNLIMITED if "rest" in properties else len(args))
         for name in names:
-            function = Function(names=(name,), args=args, returns=returns, **properties)
+            function = Function(names=(name,), args=args, returns=returns, hook_equals_body=True, **properties)
             function.evaluate = _EVALUATORS[name] = _make_evaluator(function, compute, checks_range)
             function.duckdb_hook = function.duckdb_hook or _make_duckdb_hook(function)
             register(function)

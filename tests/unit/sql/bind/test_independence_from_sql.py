@@ -1,0 +1,58 @@
+"""Test that the spelling of DuckDB's SQL doesn't decide whether the row executor computes a call by itself."""
+
+from __future__ import annotations
+
+import dataclasses
+
+import pytest
+
+from aurora_mysql.sql.bind import translator
+from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.spatial import definition
+from aurora_mysql.sql.lower_duckdb.builder import Builder
+from tests.support.query_session import QuerySession
+from tests.support.schema_session import with_session
+
+
+def parenthesize(write_sql):
+    return lambda *arguments: f"({write_sql(*arguments)})"
+
+
+def respell_parameters(monkeypatch):
+    monkeypatch.setattr(Builder, "param", parenthesize(Builder.param))
+
+
+def respell_spatial_calls(monkeypatch):
+    monkeypatch.setattr(definition, "build_udf_call", parenthesize(definition.build_udf_call))
+
+
+def respell_implicit_arguments(monkeypatch):
+    function = FUNCTIONS["maketime"]
+    implicit = [dataclasses.replace(one, to_sql=parenthesize(one.to_sql)) for one in function.implicit]
+    monkeypatch.setattr(function, "implicit", tuple(implicit))
+
+
+@pytest.mark.parametrize(
+    ("respell", "call"),
+    [
+        (respell_parameters, "CONNECTION_ID()"),
+        (respell_parameters, "LAST_INSERT_ID()"),
+        (respell_parameters, "@number"),
+        (respell_spatial_calls, "ST_X(POINT(1, 2))"),
+        (respell_implicit_arguments, "MAKETIME(1, 2, 3)"),
+    ],
+)
+def test_respelled_sql_sends_no_call_to_duckdb(tmp_path, monkeypatch, respell, call):
+    nodes_for_duckdb = []
+
+    async def work(schema):
+        respell(monkeypatch)
+        monkeypatch.setattr(translator, "compute_in_duckdb", lambda _, site, **__: nodes_for_duckdb.append(site.node))
+        session = QuerySession(schema)
+        session.ctx.user_variables["number"] = 1
+        session.plan(f"SELECT {call}")
+        assert nodes_for_duckdb == []
+        session.plan("SELECT AES_ENCRYPT('a', 'b')")  # the control: this call has no form for the row executor
+        assert len(nodes_for_duckdb) == 1
+
+    with_session(tmp_path, work)
