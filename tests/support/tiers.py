@@ -63,14 +63,17 @@ SMOKE = (
     "tests/faults/test_copies.py::test_two_lost_copies_are_repaired_without_client_errors",
     "tests/faults/test_fault_injection.py::test_failed_reader_lags_and_then_catches_up",
     "tests/faults/test_ledger.py::test_the_writer_dies_or_hangs",
+    "tests/faults/test_tail_copies.py",
     "tests/simulation/test_simulator.py::test_guarantees_hold_under_random_faults[0]",
     # Backups
     "tests/cluster/test_backtrack.py::test_schema_changes_go_back_and_forward",
     "tests/cluster/test_object_store.py",
     "tests/cluster/test_released_bucket.py::test_released_bucket_is_restored[1cd772d/plain.tar.zst-last]",
     "tests/cluster/test_restore.py::test_restore_snapshot_and_clone_under_load",
+    "tests/unit/storage/cache/test_block_file.py",  # the disk cache's test with a cluster needs SeaweedFS
     # Security
     "tests/clients/test_protocol_clients.py::test_login_over_tls_with_a_verified_certificate",
+    "tests/cluster/test_encryption.py::test_a_cluster_with_its_key_in_kms",
     "tests/cluster/test_encryption.py::test_missing_key_stops_cluster_until_restored",
     "tests/cluster/test_security_groups.py",
     "tests/manager/test_iam.py",
@@ -107,7 +110,7 @@ SMOKE = (
     "tests/postgresql/test_schema_transactions.py::test_statements_of_one_query_are_one_transaction",
 )
 #: Of all other files, the default tier has the fastest, until their stored durations add up to this.
-UNIT_BUDGET_S = 100.0
+UNIT_BUDGET_S = 60.0
 SLOW_UNIT_TESTS = "the slower unit tests"
 #: Outside `SMOKE`, a test with a `skipif` mark belongs to the system tier, because it depends on the machine.
 MACHINE_DEPENDENT = "single tests that need root or a program, such as the alert rules and comparisons with live MySQL"
