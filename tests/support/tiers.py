@@ -32,8 +32,8 @@ SYSTEM = {
     "tests/simulation": "the long simulations of storage and bucket faults",
     "tests/unit/test_packaging.py": "building the wheel",
 }
-#: The beginnings of the ids of the tests below those paths that the default tier runs. Between them, they use each
-#: feature that needs no root, with real processes and clients.
+#: The beginnings of the ids of the tests below those paths that the default tier runs. Between them, they use the
+#: main features without root, with real processes and clients.
 SMOKE = (
     # Clients and tools
     "tests/clients/test_async_drivers.py",
@@ -224,7 +224,7 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         lines.append("`scripts/test --system` adds:")
         lines += [f"  {feature}" for feature in (*dict.fromkeys(SYSTEM.values()), SLOW_UNIT_TESTS, MACHINE_DEPENDENT)]
     if tier in ("quick", "system"):
-        lines.append("`scripts/test` runs the fast unit tests, and each feature with real processes.")
+        lines.append("`scripts/test` runs the fast unit tests, and the main features with real processes.")
     skipped_files = defaultdict(set)
     for report in terminalreporter.stats.get("skipped", ()):
         skipped_files[report.longrepr[2].removeprefix("Skipped: ")].add(report.nodeid.partition("::")[0])

@@ -257,6 +257,7 @@ class Translator:
                     return self.expr(item, outer)
                 self.state.outer_reads.add(id(node))
                 translated = self.state.translated[id(item)]
+                # The copy drops the outer query's bound tree, but a subquery can read a session value by itself.
                 e = replace(translated)
                 e.read_value = translated.read_value
                 return e

@@ -30,7 +30,8 @@ class Implicit:
 
     duckdb_type: str
     to_sql: Callable[[ExpressionTranslator, Sequence[TypedSql]], str]
-    #: Returns the value for the row executor, or an ellipsis for the session's token. None if it needs the session.
+    #: Returns the value for the row executor, or an ellipsis for the session's token. A parameter whose value
+    #: depends on a session variable has no such function.
     get_value: Callable[[Sequence[TypedSql]], bool | EllipsisType] | None = None
 
 

@@ -225,7 +225,7 @@ class Function:
             pairs = zip(self.parameters(len(args)), args, strict=True)
             texts = [to_byte_text(arg) if parameter is STRING else arg for parameter, arg in pairs]
             on_bytes = from_byte_text(self.call(translator, texts, name), args[self.bytewise])
-            on_bytes.is_udf_call = False
+            on_bytes.is_udf_call = False  # the inner call had converted arguments
             return on_bytes
         if self.compares is not None:
             args = [search_operand(arg) for arg in args]

@@ -105,7 +105,7 @@ def _format_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str |
     value, text = as_number(args[0]), args[0].branch_text
     is_exact = args[0].type.kind == "bool" or (value.type == args[0].type and value.type.kind != "double")
     if is_exact and len(args) == 2 and not (text and text.shown):
-        return None
+        return None  # the argument's text is already its number, so the Python body needs no preparation
     if value.type.kind in ("double", "float"):
         # A DOUBLE is rounded half to even first: 0.25 becomes 0.2.
         value = TypedSql(f"my_round_double({as_double(value)}, greatest({as_integer(args[1])}, 0), TRUE)", types.DOUBLE)
