@@ -11,8 +11,8 @@ from aurora_mysql.core.types import LockEntry
 from aurora_mysql.engine.locks.report import get_latest_deadlock
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.parse.tokens.digest import compute_digest
-from aurora_mysql.sql.show.information_schema.locks import find_session
-from aurora_mysql.sql.show.innodb_status import describe_lock
+from aurora_mysql.sql.statements.show.information_schema.locks import find_session
+from aurora_mysql.sql.statements.show.innodb_status import describe_lock
 
 log = logging.getLogger(__name__)
 

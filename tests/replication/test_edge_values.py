@@ -11,7 +11,7 @@ import pytest
 from pymysql.constants import FIELD_TYPE
 from pymysql.converters import encoders
 
-from aurora_mysql.sql.write.locked_rows import COLUMNAR_THRESHOLD
+from aurora_mysql.sql.statements.row_writer.locked_rows import COLUMNAR_THRESHOLD
 from tests.support.cluster import Cluster
 from tests.support.column_samples import SESSION_SETUP, Samples, build_samples
 from tests.support.local_server import query

@@ -23,7 +23,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.event_scheduler import EventScheduler
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
+from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.engine_world import MemoryVolume
 from tests.support.schema_session import SchemaSession, with_session
 

@@ -20,7 +20,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.run import row_runner
 from aurora_mysql.sql.run.row_query import RowQuery, through_duckdb
 from aurora_mysql.sql.run.row_runner import try_run
-from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.statements.select.planner import plan_select
 from tests.support.schema_session import SchemaSession
 
 

@@ -23,10 +23,10 @@ from aurora_mysql.sql.context.statistics.connection_events import ConnectionEven
 from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
-from aurora_mysql.sql.ddl.dispatch import plan_ddl
 from aurora_mysql.sql.functions.bootstrap import bootstrap
-from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
-from aurora_mysql.sql.show.statements import plan_show
+from aurora_mysql.sql.statements.ddl.dispatch import plan_ddl
+from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
+from aurora_mysql.sql.statements.show.statements import plan_show
 from tests.support.engine_world import MemoryVolume
 
 

@@ -40,7 +40,7 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.result import Ok, ResultSet
-from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
+from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.engine_world import OPTIONS, MemoryVolume
 from tests.support.schema_session import Cluster
 from tests.support.statement_scripts import run_text

@@ -60,7 +60,7 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.event_scheduler import EventScheduler
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.functions.bootstrap import bootstrap
-from aurora_mysql.sql.show.information_schema.relations import SYSTEM_TABLES
+from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine

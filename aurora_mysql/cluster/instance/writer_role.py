@@ -28,7 +28,7 @@ from aurora_mysql.sql.access.built_in_roles import build_missing_roles
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.ddl.rows.hidden_table import drop_hidden_tables
+from aurora_mysql.sql.statements.ddl.rows.hidden_table import drop_hidden_tables
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubber
 from aurora_mysql.storage.io.ballast import Ballast
 from aurora_mysql.storage.io.disk import LocalDisk

@@ -9,7 +9,7 @@ from aurora_mysql.postgresql.bind.values import cast
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 
 #: Whether each of these returns the greatest value.
 _EXTREMES = {"min": False, "max": True, "bool_and": False, "bool_or": True, "every": False}

@@ -6,8 +6,9 @@ from collections.abc import Callable, Sequence
 
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.type_rules import types
 
 OPERATORS = ("=", "<>", "<", "<=", ">", ">=")
 NULL = tree.Constant(types.NULL, value=None)

@@ -21,7 +21,7 @@ from aurora_mysql.postgresql.translate.conditions import list_operands
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.bound_tree.types import BOOL
+from aurora_mysql.sql.type_rules.types import BOOL
 
 
 def make_condition(scope: Scope, expr: Expr) -> Bound:

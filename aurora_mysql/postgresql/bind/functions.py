@@ -19,8 +19,8 @@ from aurora_mysql.postgresql.translate.constants import decode_constant
 from aurora_mysql.postgresql.translate.expressions import check_collation
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree import types as sql_types
 from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
+from aurora_mysql.sql.type_rules import types as sql_types
 
 _DAY_US = 86_400_000_000
 _TIMES = ("date", "timestamp", "timestamptz")

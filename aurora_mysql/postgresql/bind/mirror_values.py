@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.tree import Node, get_type, walk
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.result import Value
 
 _INPUT_NODES = ("VAR", "AGGREF", "SUBLINK")

@@ -21,9 +21,9 @@ from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Groups, Join, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Source, TableSource
-from aurora_mysql.sql.bound_tree.types import BOOL, INT, from_column_type
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.plan.dependencies import VOLATILE
+from aurora_mysql.sql.type_rules.types import BOOL, INT, from_column_type
 
 _OTHER_FORMS = (
     "hasWindowFuncs", "hasTargetSRFs", "hasDistinctOn", "hasRecursive", "hasModifyingCTE", "groupingSets",

@@ -12,13 +12,13 @@ from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree import types as sql_types
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.lower_rows.assembler import Data
-from aurora_mysql.sql.lower_rows.program import RowProgram
-from aurora_mysql.sql.lower_rows.queries import compile_query
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
+from aurora_mysql.sql.type_rules import types as sql_types
 
 Handler = Callable[["Scope", Node], Bound]
 

@@ -13,11 +13,11 @@ from aurora_mysql.core._native import PostgresqlCodec
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
-from aurora_mysql.sql.bound_tree import types as sql_types
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.lower_rows.assembler import Data, describe_zone
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.assembler import Data, describe_zone
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.type_rules import types as sql_types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 UNREAD = "unread"
 _UTC_NAMES = ("UTC", "Etc/UTC", "GMT")

@@ -18,8 +18,8 @@ from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_co
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
-from aurora_mysql.sql.bound_tree.types import MAX_DIGITS, from_column_type
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.type_rules.types import MAX_DIGITS, from_column_type
 
 _CLIENT_PARAM, _COLUMN_PARAM = 0, 2
 #: The constants whose bytes, in the machine's order, are their binary format.

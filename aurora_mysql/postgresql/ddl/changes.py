@@ -30,7 +30,7 @@ from aurora_mysql.postgresql.sequences import get_counters
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.show.create_statements import column_line, foreign_key_line
+from aurora_mysql.sql.statements.show.create_statements import column_line, foreign_key_line
 
 _ACTIONS = {"a": "NO ACTION", "r": "RESTRICT", "c": "CASCADE", "n": "SET NULL"}
 _EXPRESSION_HINT = "Use comparisons, AND, OR, NOT, IS, IN, LIKE, +, -, *, ||, length, lower, trim, abs and coalesce."

@@ -11,9 +11,9 @@ from aurora_mysql.postgresql.ddl.keys import MAX_KEY_BYTES
 from aurora_mysql.postgresql.ddl.trial import PgIndex
 from aurora_mysql.postgresql.mirror import names
 from aurora_mysql.postgresql.mirror.column_types import LONG_TEXT, can_be_key, get_base_name
-from aurora_mysql.sql.ddl.foreign_keys import find_covering_index
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.show.create_statements import index_line
+from aurora_mysql.sql.statements.ddl.foreign_keys import find_covering_index
+from aurora_mysql.sql.statements.show.create_statements import index_line
 
 #: A character takes up to four bytes.
 _MAX_KEY_CHARS = MAX_KEY_BYTES // 4

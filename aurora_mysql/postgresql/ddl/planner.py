@@ -35,9 +35,9 @@ from aurora_mysql.postgresql.statement import Outcome, Plan, Session, Statement
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.ddl.plan import DdlRun
-from aurora_mysql.sql.ddl.rows.batches import run_on_column_store
 from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.rows.batches import run_on_column_store
 
 
 async def plan_ddl(session: Session, statement: Statement) -> Plan:

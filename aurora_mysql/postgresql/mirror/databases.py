@@ -31,10 +31,10 @@ from aurora_mysql.sql.access.privileges import TABLE_PRIVILEGES
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.show.table_sizes import TableSizes
-from aurora_mysql.sql.show.view_columns import view_columns
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
+from aurora_mysql.sql.statements.show.table_sizes import TableSizes
+from aurora_mysql.sql.statements.show.view_columns import view_columns
 
 MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8

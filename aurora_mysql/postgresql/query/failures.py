@@ -9,7 +9,7 @@ import duckdb
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.query.udf import MirrorCallError
 from aurora_mysql.postgresql.translate.context import Translation
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 
 #: Generated SQL raises these errors on purpose.
 _EXPLICIT = re.compile(r"<(\w{5}):([^>]*)>")

@@ -22,7 +22,7 @@ from aurora_mysql.postgresql.statement import Needs, Session, Statement
 from aurora_mysql.sql.bind.output import SelectSql
 from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
-from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 

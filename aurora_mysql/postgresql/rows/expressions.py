@@ -21,8 +21,8 @@ from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Parameter, RestartInDuckDB, Run
-from aurora_mysql.sql.lower_rows.attempt import Attempt
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.attempt import Attempt
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 
 _In = TypeVar("_In")
 _Out = TypeVar("_Out")

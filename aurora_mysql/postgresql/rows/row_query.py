@@ -21,12 +21,13 @@ from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
-from aurora_mysql.sql.lower_rows.assembler import Data
-from aurora_mysql.sql.lower_rows.attempt import Attempt
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.lower.rows.attempt import Attempt
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.type_rules import types
 
 #: The event loop binds only statements up to this size.
 MAX_BOUND_CHARS = 20_000

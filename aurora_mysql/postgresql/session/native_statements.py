@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 
 MAX_NATIVE_BYTES = 32 << 20
 _CACHE_BYTES = 4096

@@ -21,7 +21,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 
 log = logging.getLogger(__name__)
 

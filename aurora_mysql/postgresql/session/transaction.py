@@ -31,7 +31,7 @@ from aurora_mysql.postgresql.statement import Client
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.transactions import statements as engine_control
+from aurora_mysql.sql.statements.transactions import statements as engine_control
 
 MAX_SAVEPOINTS = 10_000
 _EPOCH = dt.datetime(1970, 1, 1)

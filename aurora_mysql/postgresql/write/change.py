@@ -19,7 +19,7 @@ from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.write.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 
 
 class ChangePlan:

@@ -35,12 +35,12 @@ from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Select, SetOperation
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.bound_tree.types import from_column_type
-from aurora_mysql.sql.lower_rows.assembler import Data
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.plan.locks import Lock
-from aurora_mysql.sql.write.description import describe_table
-from aurora_mysql.sql.write.plan import Assignment, WritePlan
+from aurora_mysql.sql.statements.row_writer.description import describe_table
+from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
+from aurora_mysql.sql.type_rules.types import from_column_type
 
 
 def build_locking_query(scope: Scope, mode: LockMode, *, skips: bool, waits: bool) -> _native.PostgresqlCommand:

@@ -14,7 +14,7 @@ from aurora_mysql.postgresql.write.matches import describe_conflict
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.write.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 
 
 class OnConflict:

@@ -17,8 +17,8 @@ from aurora_mysql.postgresql.rows.clock import format_now
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB
-from aurora_mysql.sql.write.requests import DEFAULT
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
 _CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
 _NEXT_VALUE = re.compile(r"nextval\('((?:[^']|'')*)'::regclass\)")

@@ -27,7 +27,7 @@ from aurora_mysql.postgresql.write.inserter import Inserter
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.write.requests import DEFAULT
+from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
 _OVERRIDING_USER_VALUE = 1
 _QUERY_KEYWORDS = ("SELECT", "VALUES", "TABLE", "WITH")

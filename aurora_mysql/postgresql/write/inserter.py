@@ -17,10 +17,10 @@ from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.postgresql.write.triggers import Texts
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.write.requests import DEFAULT, Rows, RowWriter
-from aurora_mysql.sql.write.table_writer import TableWriter
+from aurora_mysql.sql.statements.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
+from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, Rows, RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 #: Rows are collected up to this number, because each vectorized insert checks its keys against all earlier ones.
 _BULK_ROWS = 100_000

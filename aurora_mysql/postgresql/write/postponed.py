@@ -19,7 +19,7 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.write.violations import describe_foreign_key
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.write.foreign_keys import ForeignKeyError, build_postponed_error
+from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError, build_postponed_error
 
 
 async def check_postponed(

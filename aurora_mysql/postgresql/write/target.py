@@ -24,10 +24,10 @@ from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.write.large_json import is_large_json, parse_json_in_thread
-from aurora_mysql.sql.write.plan import WritePlan
-from aurora_mysql.sql.write.requests import DEFAULT, RowWriter
-from aurora_mysql.sql.write.table_writer import TableWriter
+from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 _CHECK_VIOLATED = 3819
 

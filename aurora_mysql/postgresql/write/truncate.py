@@ -27,11 +27,11 @@ from aurora_mysql.postgresql.write.postponed import refuse_postponed
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.ddl.plan import DdlPlan
-from aurora_mysql.sql.ddl.tables import truncate_together
-from aurora_mysql.sql.dml.bulk.conversion import to_storage_rows
 from aurora_mysql.sql.executor.autocommit import run_plan
-from aurora_mysql.sql.write.locked_rows import COLUMNAR_THRESHOLD
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan
+from aurora_mysql.sql.statements.ddl.tables import truncate_together
+from aurora_mysql.sql.statements.dml.bulk.conversion import to_storage_rows
+from aurora_mysql.sql.statements.row_writer.locked_rows import COLUMNAR_THRESHOLD
 
 
 async def plan_truncate(session: Session, statement: Statement) -> TruncatePlan:

@@ -17,8 +17,8 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.write.cascaded_rows import CascadeViolation
-from aurora_mysql.sql.write.foreign_keys import ForeignKeyError
+from aurora_mysql.sql.statements.row_writer.cascaded_rows import CascadeViolation
+from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError
 
 _MAX_SHOWN_BYTES = 64
 _MISSING_PARENT = 1452

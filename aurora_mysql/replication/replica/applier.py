@@ -29,7 +29,6 @@ from aurora_mysql.replication.replica.messages import Images, Part, RowChanges, 
 from aurora_mysql.replication.replica.progress import advance
 from aurora_mysql.replication.replica.state_table import StateTable
 from aurora_mysql.replication.replica.table_applier import Searches, TableApplier
-from aurora_mysql.sql.admin.xa import parse_xid
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.replica_control import Position
 from aurora_mysql.sql.context.session import SessionContext
@@ -37,6 +36,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.statements.admin.xa import parse_xid
 
 #: A full disk, a lost quorum, lock conflicts, an interruption, an undecided XA commit and a lost writer role.
 TEMPORARY_ERRORS = frozenset((1114, 1180, 1205, 1213, 1317, 1399, 1836))

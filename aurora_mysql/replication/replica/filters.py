@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from aurora_mysql.replication.replica.messages import TableName
 from aurora_mysql.sql.context.replica_control import Filters
-from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
 from aurora_mysql.sql.udf.like import matches_exactly
 
 _ACCOUNT_TABLE = ("mysql", "user")

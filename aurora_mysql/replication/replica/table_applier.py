@@ -20,10 +20,10 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.replication.replica.messages import Images
 from aurora_mysql.replication.replica.row_search import RowSearch
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.write.foreign_keys import checks_parents
-from aurora_mysql.sql.write.plan import WritePlan
-from aurora_mysql.sql.write.requests import RowWriter
-from aurora_mysql.sql.write.table_writer import TableWriter
+from aurora_mysql.sql.statements.row_writer.foreign_keys import checks_parents
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 #: The searches of a transaction, by table id and the positions that they compare.
 Searches = dict[tuple[int, tuple[int, ...], bool], RowSearch]

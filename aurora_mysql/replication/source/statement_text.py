@@ -17,8 +17,8 @@ from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.show.accounts import format_account_options
-from aurora_mysql.sql.show.create_statements import create_table_text
+from aurora_mysql.sql.statements.show.accounts import format_account_options
+from aurora_mysql.sql.statements.show.create_statements import create_table_text
 
 _LOGGED_VERBS = frozenset(("CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "GRANT", "REVOKE", "SET"))
 _PASSWORD_STATEMENTS = (["CREATE", "USER"], ["ALTER", "USER"], ["SET", "PASSWORD"])

@@ -38,7 +38,7 @@ from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.transactions import statements
 
 log = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from aurora_mysql.session.routing.state_tracker import StateTracker
 from aurora_mysql.session.routing.writer_session import WriterSession
 from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
 from aurora_mysql.sql.executor.classifier import Access
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.transactions import statements
 
 log = logging.getLogger(__name__)
 

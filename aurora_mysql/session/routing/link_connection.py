@@ -37,7 +37,7 @@ from aurora_mysql.session.routing.state_tracker import StateTracker, create_copy
 from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
 from aurora_mysql.sql.executor.classifier import Access
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.transactions import statements
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.classifier import MAX_CLASSIFIED_CHARS, Access, Classifier
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.transactions import statements
 
 EVENTUAL: Final = "EVENTUAL"
 GLOBAL: Final = "GLOBAL"

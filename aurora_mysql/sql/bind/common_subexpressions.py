@@ -15,8 +15,8 @@ from dataclasses import replace
 from sqlglot import exp
 
 from aurora_mysql.sql.functions.builtins import find_function
-from aurora_mysql.sql.lower_duckdb.duckdb_forms import SUBEXPRESSION_MARK, is_random
-from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql, is_long
+from aurora_mysql.sql.lower.duckdb.duckdb_forms import SUBEXPRESSION_MARK, is_random
+from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, is_long
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
 _PLACEHOLDER = re.compile(f"{SUBEXPRESSION_MARK}(\\d+){SUBEXPRESSION_MARK}")

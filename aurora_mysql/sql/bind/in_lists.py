@@ -17,18 +17,18 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.sql.bind.mixed_in_lists import try_translate_mixed_in
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
-from aurora_mysql.sql.lower_duckdb.comparison_keys import bytewise, collated_sql, is_ci, is_irregular
-from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_number
-from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.branch_text import with_branch_text
+from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, is_ci, is_irregular
+from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION, TypedSql, as_number
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.parser import LIST_PARAM, ROW_LIST_PARAMS, literal_text
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
 
 _BIGINT_DIGITS = 19
 

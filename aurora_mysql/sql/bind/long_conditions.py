@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.lower_duckdb.short_circuit import referenced_tables
+from aurora_mysql.sql.lower.duckdb.short_circuit import referenced_tables
 
 #: From this many operands on, the optimizer dominates the run time.
 _OPERAND_THRESHOLD = 50

@@ -14,18 +14,18 @@ from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.builder import Builder, date_rules
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_double, as_number
-from aurora_mysql.sql.lower_duckdb.parameters import (
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.builder import Builder, date_rules
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_double, as_number
+from aurora_mysql.sql.lower.duckdb.parameters import (
     TemporalLiteral,
     literal_number,
     number_warning,
     warn_conversion,
 )
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction

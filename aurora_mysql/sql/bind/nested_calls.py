@@ -13,10 +13,10 @@ from sqlglot import exp
 from aurora_mysql.errors import unsupported
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.lower_duckdb.comparison_keys import strip_collation
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 
 #: The lambda's parameters: the accumulated value, and the level's number with its literals.

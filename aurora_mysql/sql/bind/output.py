@@ -17,20 +17,19 @@ from aurora_mysql.sql.bind.metadata.lengths import Lengths, measure_chars
 from aurora_mysql.sql.bind.metadata.terms import ColumnOrigin, Term
 from aurora_mysql.sql.bind.operations.conversions import to_displayed
 from aurora_mysql.sql.bind.operations.nodes import get_bound, relabel
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, DerivedSource
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
-from aurora_mysql.sql.lower_duckdb import wide_decimals
-from aurora_mysql.sql.lower_duckdb.builder import RowCall, SessionCall, SystemTableUse
-from aurora_mysql.sql.lower_duckdb.casts import cast_to
-from aurora_mysql.sql.lower_duckdb.comparison_keys import collated_sql, is_ci
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_number, round_to_display_scale
-from aurora_mysql.sql.lower_duckdb.parameters import ParamSource
-from aurora_mysql.sql.lower_duckdb.scope import DeterminedOutputs, Relation, RelationColumn, unbounded_chars
-from aurora_mysql.sql.lower_rows.locks import LockPlan
-from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.lower.duckdb import wide_decimals
+from aurora_mysql.sql.lower.duckdb.builder import RowCall, SessionCall, SystemTableUse
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.comparison_keys import collated_sql, is_ci
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_number, round_to_display_scale
+from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
+from aurora_mysql.sql.lower.duckdb.scope import DeterminedOutputs, Relation, RelationColumn, unbounded_chars
+from aurora_mysql.sql.lower.rows.locks import LockPlan
+from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import (
     AUTO_INCREMENT,
@@ -43,6 +42,8 @@ from aurora_mysql.sql.result_types import (
     from_type,
     table_column,
 )
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 _TYPE_NULL, _TYPE_BLOB, _TYPE_STRING = 6, 252, 254
 #: A column of a longer set operation is described by its longest branch.

@@ -6,7 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.IntDiv, exp.Mod)
 #: The functions whose arguments have one common type.

@@ -8,10 +8,9 @@ from aurora_mysql.catalog.collations.keys import is_language_collation
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind import in_lists, subqueries
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.binary_strings import is_binary_operation
-from aurora_mysql.sql.lower_duckdb.coercibility import (
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.binary_strings import is_binary_operation
+from aurora_mysql.sql.lower.duckdb.coercibility import (
     adopt_left_collation,
     apply_collation,
     check_mix,
@@ -19,8 +18,8 @@ from aurora_mysql.sql.lower_duckdb.coercibility import (
     connection_collation,
     search_operand,
 )
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci, is_implicit_collation, is_irregular
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci, is_implicit_collation, is_irregular
+from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
     as_boolean,
@@ -30,10 +29,11 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     text_literal,
     zero_literal,
 )
-from aurora_mysql.sql.lower_duckdb.like import case_insensitive_like, try_native_pattern
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.like import case_insensitive_like, try_native_pattern
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.parse.parser import LIST_PARAM, ROW_LIST_PARAMS
+from aurora_mysql.sql.type_rules import types
 
 _MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 

@@ -13,10 +13,10 @@ from aurora_mysql.sql.bind.output import Query
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.lower_duckdb.builder import Builder
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.plan.joins import AccessPlanner
 
 

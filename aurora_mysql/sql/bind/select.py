@@ -57,33 +57,34 @@ from aurora_mysql.sql.bind.stateful import Condition, StatefulStatement
 from aurora_mysql.sql.bind.subqueries import COMPARED, EXACT, NAMELESS
 from aurora_mysql.sql.bind.system_table_filters import push_down_names
 from aurora_mysql.sql.bind.translator import Translator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Groups, Select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.builder import Builder, SessionCall, SystemTableUse
-from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, is_ci, needs_group_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.order_terms import split_term
-from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam, limit_value
-from aurora_mysql.sql.lower_duckdb.scope import (
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.builder import Builder, SessionCall, SystemTableUse
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, is_ci, needs_group_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.order_terms import split_term
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam, limit_value
+from aurora_mysql.sql.lower.duckdb.scope import (
     Grouping,
     RelationColumn,
     ResolvedNames,
     Scope,
     record_column_read,
 )
-from aurora_mysql.sql.lower_rows.locks import LockPlan
-from aurora_mysql.sql.lower_rows.program import NeedsDuckDB, RowProgram
-from aurora_mysql.sql.lower_rows.queries import compile_query
+from aurora_mysql.sql.lower.rows.locks import LockPlan
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap
 from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import LockRules
+from aurora_mysql.sql.type_rules import types
 
 #: A key in the meta of a query with SQL_CALC_FOUND_ROWS: its LIMIT and OFFSET clauses, which DuckDB must not apply.
 COUNTED_LIMITS = "counted_limits"

@@ -19,14 +19,15 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.operations.binder import is_volatile
 from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
-from aurora_mysql.sql.lower_duckdb.builder import Builder
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_number
-from aurora_mysql.sql.lower_duckdb.parameters import ParamSource, bind_sources
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_number
+from aurora_mysql.sql.lower.duckdb.parameters import ParamSource, bind_sources
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,8 +22,8 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Source
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import STATE, Dependencies, list_parts
 from aurora_mysql.sql.plan.joins import AccessPlanner

@@ -17,19 +17,19 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.operations.conversions import convert_for_column, to_displayed
 from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, get_bound
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonCall, PythonFunction, Run
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import convert_for, needs_conversion
 from aurora_mysql.sql.functions.row_calls import Tables, row_call_sql
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.function import evaluate, is_pure
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.stored_calls import RESULT_TYPES
 
 if TYPE_CHECKING:

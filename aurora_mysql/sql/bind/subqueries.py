@@ -9,14 +9,15 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.output import Query, mark_merged
 from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql, as_json, is_long
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
+from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_json, is_long
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
+from aurora_mysql.sql.type_rules import types
 
 #: Keys in a query node's meta: its column names are never visible; its value is only compared.
 NAMELESS, COMPARED = "nameless", "compared"

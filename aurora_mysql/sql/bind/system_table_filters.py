@@ -9,8 +9,8 @@ from sqlglot import exp
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.builder import Builder, NameSource, SystemTableUse
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.builder import Builder, NameSource, SystemTableUse
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.result import Value
 

@@ -32,28 +32,29 @@ from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bind.single_node import compute_in_duckdb, read_operand
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, READS_NEW_VALUE, StatefulStatement
 from aurora_mysql.sql.bind.stored_functions import stored_call
-from aurora_mysql.sql.bound_tree import tree, types
-from aurora_mysql.sql.bound_tree.types import SqlType
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.functions import aggregates, column_coercion, windows
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, SYNTAX_FUNCTIONS, find_function
 from aurora_mysql.sql.functions.scalar import bits
 from aurora_mysql.sql.functions.scalar.intervals import translate_interval
-from aurora_mysql.sql.lower_duckdb import arithmetic, literals, operators, wide_decimals
-from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
-from aurora_mysql.sql.lower_duckdb.builder import Builder, subtracts_signed
-from aurora_mysql.sql.lower_duckdb.casts import cast
-from aurora_mysql.sql.lower_duckdb.coercibility import apply_collation, check_mix
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_implicit_collation, strip_collation
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_boolean, as_number, as_string, text_literal
-from aurora_mysql.sql.lower_duckdb.parameters import ConvertedParam
-from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, Scope, display_name, record_column_read
-from aurora_mysql.sql.lower_duckdb.short_circuit import guard_warnings
-from aurora_mysql.sql.lower_duckdb.size_guard import UNCHECKED_LEVELS, guard_memory
+from aurora_mysql.sql.lower.duckdb import arithmetic, literals, operators, wide_decimals
+from aurora_mysql.sql.lower.duckdb.branch_text import with_branch_text
+from aurora_mysql.sql.lower.duckdb.builder import Builder, subtracts_signed
+from aurora_mysql.sql.lower.duckdb.casts import cast
+from aurora_mysql.sql.lower.duckdb.coercibility import apply_collation, check_mix
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_implicit_collation, strip_collation
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, as_number, as_string, text_literal
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, Scope, display_name, record_column_read
+from aurora_mysql.sql.lower.duckdb.short_circuit import guard_warnings
+from aurora_mysql.sql.lower.duckdb.size_guard import UNCHECKED_LEVELS, guard_memory
 from aurora_mysql.sql.parse.bare_calls import is_bare_call, is_bare_word
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: String types of at most 64 KB.
 _SHORT_STRING_TYPES = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))

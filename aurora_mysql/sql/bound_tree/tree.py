@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from aurora_mysql.catalog.model import Index, Table
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules.types import SqlType
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction

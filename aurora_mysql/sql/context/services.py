@@ -127,7 +127,7 @@ class SystemTable:
 
 @dataclass(frozen=True, eq=False)
 class SystemTables:
-    """All system tables. :mod:`aurora_mysql.sql.show.information_schema.relations` defines them."""
+    """All system tables. :mod:`aurora_mysql.sql.statements.show.information_schema.relations` defines them."""
 
     #: The tables, keyed by database and then by lower-case table name.
     by_database: Mapping[str, Mapping[str, SystemTable]]

@@ -9,13 +9,13 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.read_view import allow_statement_view, end_statement_view
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.admin.action import ActionPlan
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.parameters import diagnostics
+from aurora_mysql.sql.lower.duckdb.parameters import diagnostics
 from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Result, ResultSet, Value
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.transactions import statements
 from aurora_mysql.util.closing_stream import ClosingStream, close
 
 _Batch = TypeVar("_Batch")

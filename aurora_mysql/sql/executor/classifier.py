@@ -16,12 +16,12 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
-from aurora_mysql.sql.ddl.plan import SYSTEM_SCHEMAS
 from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
 
 
 class Access(IntEnum):

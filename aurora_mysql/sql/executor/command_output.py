@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from mysql_mimic.types import ColumnType as WireType
 
 from aurora_mysql.sql.context.fallback_reasons import PythonReason, require
-from aurora_mysql.sql.lower_rows.assembler import Data
+from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import NOT_FIXED, UNSIGNED, ZEROFILL
 

@@ -15,17 +15,17 @@ from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.dml.delete import DeletePlan
-from aurora_mysql.sql.dml.insert import InsertPlan
-from aurora_mysql.sql.dml.update import UpdatePlan
 from aurora_mysql.sql.executor.command_output import describe_output
-from aurora_mysql.sql.lower_rows.assembler import Data
-from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_query import RowQuery
-from aurora_mysql.sql.select.locking_query import LockingQuery
-from aurora_mysql.sql.write.description import describe_table
-from aurora_mysql.sql.write.plan import WritePlan
+from aurora_mysql.sql.statements.dml.delete import DeletePlan
+from aurora_mysql.sql.statements.dml.insert import InsertPlan
+from aurora_mysql.sql.statements.dml.update import UpdatePlan
+from aurora_mysql.sql.statements.row_writer.description import describe_table
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 
 _LITERAL_KINDS = {int: "int", str: "text", Decimal: "decimal", float: "float", bytes: "bytes", type(None): None}
 _RESULT_CHARSETS = ("utf8mb4", "utf8mb3")

@@ -19,7 +19,6 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if_quarantined, run_as
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.ddl.programs.event_schedule import compute_next_execution, is_expired
 from aurora_mysql.sql.executor.event_history import load_history, record_progress
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.parse.ddl.printer import backtick
@@ -27,6 +26,7 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.program import event_program, program_context
+from aurora_mysql.sql.statements.ddl.programs.event_schedule import compute_next_execution, is_expired
 
 log = logging.getLogger(__name__)
 

@@ -25,9 +25,6 @@ from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.dml.bulk.values_scanner import ScannedValues, scan
-from aurora_mysql.sql.dml.insert import InsertPlan
-from aurora_mysql.sql.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.executor import prepared_plans, sql_prepare
 from aurora_mysql.sql.executor.autocommit import run_plan, writes_stored_tables
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, detach_and_measure
@@ -46,7 +43,7 @@ from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.executor.session_operations import SessionOperations
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
@@ -61,8 +58,11 @@ from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.interpreter import call
-from aurora_mysql.sql.row_expressions.compiled_expression import try_compile_expression
-from aurora_mysql.sql.transactions import statements as verbs
+from aurora_mysql.sql.statements.dml.bulk.values_scanner import ScannedValues, scan
+from aurora_mysql.sql.statements.dml.insert import InsertPlan
+from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
+from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
+from aurora_mysql.sql.statements.transactions import statements as verbs
 from aurora_mysql.util.closing_stream import close
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 from aurora_mysql.util.redaction import statement_prefix

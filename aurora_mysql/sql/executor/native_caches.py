@@ -9,7 +9,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
 from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.executor.planning import Planning
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.transactions import statements
 
 _MAX_CACHES = 256
 #: The isolation levels whose plain reads see committed rows and lock none.

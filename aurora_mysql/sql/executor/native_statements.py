@@ -24,7 +24,11 @@ from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.transactions.statements import SAVEPOINT_KEYWORDS, classify_native, parse_savepoint_name
+from aurora_mysql.sql.statements.transactions.statements import (
+    SAVEPOINT_KEYWORDS,
+    classify_native,
+    parse_savepoint_name,
+)
 
 log = logging.getLogger(__name__)
 

@@ -14,7 +14,6 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import uses_tables
-from aurora_mysql.sql.dispatch.statements import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache
@@ -29,8 +28,9 @@ from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fo
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.select.explain.traditional import scans_table
-from aurora_mysql.sql.transactions import statements
+from aurora_mysql.sql.statements.dispatch.statements import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
+from aurora_mysql.sql.statements.select.explain.traditional import scans_table
+from aurora_mysql.sql.statements.transactions import statements
 
 #: Longer SQL text is tokenized and planned off the event loop (see :mod:`planning_threads`).
 LONG_SQL_THRESHOLD = 8_192

@@ -23,7 +23,7 @@ from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.transactions.statements import is_transaction_control
+from aurora_mysql.sql.statements.transactions.statements import is_transaction_control
 
 
 @contextmanager

@@ -10,15 +10,15 @@ from aurora_mysql.catalog.passwords import NATIVE
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.accounts import find_account
 from aurora_mysql.sql.access.server_modes import ServerModes, check_online
-from aurora_mysql.sql.admin.roles import activate_default_roles
-from aurora_mysql.sql.admin.server_statements import use_database
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.tokens.statement import split
 from aurora_mysql.sql.result import ResultColumn, Value
-from aurora_mysql.sql.transactions import statements as verbs
-from aurora_mysql.sql.transactions import table_locks, xa
+from aurora_mysql.sql.statements.admin.roles import activate_default_roles
+from aurora_mysql.sql.statements.admin.server_statements import use_database
+from aurora_mysql.sql.statements.transactions import statements as verbs
+from aurora_mysql.sql.statements.transactions import table_locks, xa
 
 _MAX_LOOKUPS, _MAX_CACHED_NAME_CHARS = 4096, 64
 

@@ -13,7 +13,7 @@ import duckdb
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.result import Value
 
 _VARIABLE = "aurora_wide_decimals"

@@ -8,20 +8,18 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import sorts_by_code_point
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.scalar import bits
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, wide_decimals, zero_dates
-from aurora_mysql.sql.lower_duckdb.arithmetic import quotient_digits
-from aurora_mysql.sql.lower_duckdb.coercibility import check_mix, inherit_collation
-from aurora_mysql.sql.lower_duckdb.comparison_keys import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, wide_decimals, zero_dates
+from aurora_mysql.sql.lower.duckdb.arithmetic import quotient_digits
+from aurora_mysql.sql.lower.duckdb.coercibility import check_mix, inherit_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     collated_sql,
     group_key,
     needs_group_key,
     sort_key,
     string_sort_key,
 )
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb.expression import (
     CONNECTION_COLLATION,
     WARN,
     TypedSql,
@@ -34,11 +32,13 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     round_to_display_scale,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.order_terms import combine_as_bytes
-from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope, normalize_names
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.order_terms import combine_as_bytes
+from aurora_mysql.sql.lower.duckdb.scope import Grouping, Scope, normalize_names
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 AGGREGATES = {"sum", "avg", "min", "max", "bit_and", "bit_or", "bit_xor", "std", "stddev", "stddev_pop", "stddev_samp"}
 AGGREGATES |= {"variance", "var_pop", "var_samp", "json_arrayagg", "json_objectagg", "grouping", "count"}

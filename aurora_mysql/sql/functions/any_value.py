@@ -6,9 +6,9 @@ from sqlglot import exp
 
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.functions.registry import first_length, special
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Grouping, Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 
 
 @special("any_value", min_args=1, max_args=1, max_length=first_length, passes_argument=True)

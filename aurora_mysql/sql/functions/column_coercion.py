@@ -11,14 +11,14 @@ from dataclasses import replace
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.builtins import find_function
-from aurora_mysql.sql.lower_duckdb.casts import cast_to
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_number, as_string, json_number_string
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_number, as_string, json_number_string
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.typed_literals import type_from_call_name
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: The meta keys of the two calls, for the value's column type and for the kind of the target column.
 _OF_COLUMN, _FOR_COLUMN = "of_column", "for_column"

@@ -14,11 +14,11 @@ from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.inverted_indexes import get_text_collation
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.registry import special
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_string, text_literal
-from aurora_mysql.sql.lower_duckdb.scope import RelationColumn, Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string, text_literal
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.fulltext import name_search, parse_search
 
 

@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from types import EllipsisType
 
-from aurora_mysql.sql.lower_duckdb import expression
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql
-from aurora_mysql.sql.lower_duckdb.operators import collation_of
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import expression
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql
+from aurora_mysql.sql.lower.duckdb.operators import collation_of
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -27,20 +27,20 @@ from typing import Any, TypeVar
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
-from aurora_mysql.sql.lower_duckdb.binary_strings import (
+from aurora_mysql.sql.lower.duckdb.binary_strings import (
     from_byte_text,
     is_binary_operation,
     is_implicit_binary,
     to_byte_text,
 )
-from aurora_mysql.sql.lower_duckdb.coercibility import check_mix, derive_call_collation, search_operand
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, blob_literal, text_literal
-from aurora_mysql.sql.lower_duckdb.scope import UNBOUNDED_CHARS, Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.coercibility import check_mix, derive_call_collation, search_operand
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, blob_literal, text_literal
+from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS, Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 #: The `max_args` of a variadic function.

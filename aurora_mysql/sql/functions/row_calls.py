@@ -12,8 +12,8 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.builder import Builder
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_number, as_string, round_to_display_scale
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_number, as_string, round_to_display_scale
 from aurora_mysql.sql.result import Value
 
 #: Tables as (database, name).
@@ -24,7 +24,7 @@ Tables = Sequence[tuple[str, str]]
 class SessionRowCall:
     """A call site of a function that acts on the session for every row, such as GET_LOCK().
 
-    `run` has the same contract as in :class:`aurora_mysql.sql.lower_duckdb.builder.SessionCall`.
+    `run` has the same contract as in :class:`aurora_mysql.sql.lower.duckdb.builder.SessionCall`.
     """
 
     run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]]

@@ -10,8 +10,6 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.aggregates import (
     aggregate,
     call_name,
@@ -25,13 +23,15 @@ from aurora_mysql.sql.functions.aggregates import (
     translate_aggregate_call,
 )
 from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS, unit_name
-from aurora_mysql.sql.lower_duckdb import wide_decimals, zero_dates
-from aurora_mysql.sql.lower_duckdb.casts import cast_to
-from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, sort_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_integer, as_number, as_string
-from aurora_mysql.sql.lower_duckdb.order_terms import order_by_first_row
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import wide_decimals, zero_dates
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_integer, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.order_terms import order_by_first_row
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal import interval_parts
 
 #: The window functions that are not aggregates.

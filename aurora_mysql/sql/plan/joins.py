@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
@@ -13,6 +13,7 @@ from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
 from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, rank_search
+from aurora_mysql.sql.type_rules import types
 
 #: A query with more equalities gets no conclusions from them, which take quadratic time.
 _MAX_EQUALITIES = 64

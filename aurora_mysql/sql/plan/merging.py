@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
+from aurora_mysql.sql.type_rules import types
 
 
 @dataclass(eq=False, slots=True)

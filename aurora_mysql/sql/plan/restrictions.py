@@ -7,10 +7,11 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
+from aurora_mysql.sql.type_rules import types
 
 #: A condition with more alternatives is only tested, not searched for.
 _MAX_ALTERNATIVES = 128

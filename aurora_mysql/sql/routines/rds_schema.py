@@ -1,7 +1,7 @@
 """The definitions of Aurora's mysql.rds_* procedures, as clients see them.
 
-They are not in the catalog, and their code is in :mod:`aurora_mysql.sql.admin.rds_procedures` and
-:mod:`aurora_mysql.sql.replication.replica_procedures`.
+They are not in the catalog, and their code is in :mod:`aurora_mysql.sql.statements.admin.rds_procedures` and
+:mod:`aurora_mysql.sql.statements.replication.replica_procedures`.
 """
 
 from __future__ import annotations

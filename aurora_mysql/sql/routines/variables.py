@@ -16,7 +16,6 @@ from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
-from aurora_mysql.sql.bound_tree.types import from_column_type
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
@@ -24,15 +23,16 @@ from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.local_expressions import Name, referenced_names, try_compile_local
 from aurora_mysql.sql.routines.nodes import Handler
 from aurora_mysql.sql.routines.variable_binding import bind_variables
-from aurora_mysql.sql.udf.temporal_text import read_datetime
-from aurora_mysql.sql.values.result_coercion import (
+from aurora_mysql.sql.type_rules.result_coercion import (
     convert_rows,
     find_converters,
     has_display_format,
     parse_shown_decimals,
     to_user_variables,
 )
-from aurora_mysql.sql.values.truth import is_true
+from aurora_mysql.sql.type_rules.truth import is_true
+from aurora_mysql.sql.type_rules.types import from_column_type
+from aurora_mysql.sql.udf.temporal_text import read_datetime
 from aurora_mysql.util.memoize import bounded_cache
 
 _LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")

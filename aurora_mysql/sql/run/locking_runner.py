@@ -23,9 +23,9 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_rows.attempt import Attempt, Found
-from aurora_mysql.sql.lower_rows.locks import LockPlan
-from aurora_mysql.sql.lower_rows.program import RowProgram, SuppliedSearch
+from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
+from aurora_mysql.sql.lower.rows.locks import LockPlan
+from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import list_literals, open_for_program
 from aurora_mysql.sql.run.supplied_rows import supply_rows

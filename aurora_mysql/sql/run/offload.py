@@ -14,7 +14,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.bind.output import SelectSql
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.parameters import bind_sources, warning_token
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources, warning_token
 from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.plan import Plan, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_rows.program import RowProgram
+from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.run.row_runner import try_run
 

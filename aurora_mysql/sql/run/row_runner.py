@@ -19,8 +19,8 @@ from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_rows.attempt import CALL_WORK, WAITING_WORK, Attempt, Found
-from aurora_mysql.sql.lower_rows.program import RowProgram, TableUse
+from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, WAITING_WORK, Attempt, Found
+from aurora_mysql.sql.lower.rows.program import RowProgram, TableUse
 from aurora_mysql.sql.result import Value
 
 #: DuckDB scans a larger table faster.

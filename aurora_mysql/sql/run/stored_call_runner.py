@@ -13,7 +13,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.bind.output import SelectSql
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.stored_calls import CallResults
 

@@ -16,10 +16,10 @@ from aurora_mysql.sql.bind.table_rows.range_query import IndexRange, translate_r
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
-from aurora_mysql.sql.lower_duckdb.parameters import bind_sources
-from aurora_mysql.sql.lower_rows.attempt import WAITING_WORK, Attempt
-from aurora_mysql.sql.lower_rows.program import SuppliedSearch
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.lower.rows.attempt import WAITING_WORK, Attempt
+from aurora_mysql.sql.lower.rows.program import SuppliedSearch
 from aurora_mysql.sql.plan.indexes import has_stored_order
 
 #: Planning a query for more ranges would block the event loop.

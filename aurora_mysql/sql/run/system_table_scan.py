@@ -14,7 +14,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.sql.bind.system_table_filters import read_system_table
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.builder import SystemTableUse
+from aurora_mysql.sql.lower.duckdb.builder import SystemTableUse
 from aurora_mysql.sql.result import Value
 
 

@@ -18,8 +18,8 @@ from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
 from aurora_mysql.sql.run.row_query import through_duckdb
-from aurora_mysql.sql.select.planner import plan_select
-from aurora_mysql.sql.select.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
+from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.select_plan import ENCODING_THRESHOLD_ROWS, SelectPlan
 from tests.golden.select.data import ROWS, TABLES
 from tests.support.engine_world import MemoryVolume
 from tests.support.query_session import QuerySession, parse

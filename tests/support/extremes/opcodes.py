@@ -8,7 +8,7 @@ import zoneinfo
 from typing import Any
 
 from aurora_mysql.core import _native
-from aurora_mysql.sql.lower_rows.assembler import RESULT, Assembler
+from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler
 
 _MAX_STRING_BYTES = 1 << 20
 

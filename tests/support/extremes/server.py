@@ -16,7 +16,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.sql.lower_rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from tests.support.extremes.opcodes import name_opcode
 from tests.support.local_server import run_local_server
 from tests.support.native_server import count_native

@@ -24,7 +24,7 @@ from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import ChunkUnavailableError, MySQLError, StorageError, UnappliableError
 from aurora_mysql.redo.record import Commit, TableChange
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, HEADER_BYTES, locate_page
 from aurora_mysql.storage.chunks.blob_store import LocalBlobStore

@@ -12,12 +12,13 @@ from aurora_mysql.sql.bind.clauses.set_operations import bind_cast, make_row_key
 from aurora_mysql.sql.bind.operations.nodes import call, constant
 from aurora_mysql.sql.bind.output import OutputColumn, Query, cast_columns, check_column_names
 from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Recursion, Select
-from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, is_ci, needs_group_key
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import error_expression
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import UNBOUNDED_CHARS, Cte, Scope
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, is_ci, needs_group_key
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS, Cte, Scope
+from aurora_mysql.sql.type_rules import types
 
 _LIMITS = ("limit", "offset")
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.lower_duckdb.order_terms import split_term
+from aurora_mysql.sql.lower.duckdb.order_terms import split_term
 
 
 def export_order(terms: Sequence[str]) -> tuple[str, list[str]]:

@@ -21,19 +21,19 @@ from aurora_mysql.sql.bind.operations.nodes import NoRowFormError
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bind.system_table_filters import make_loader
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Join, Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import Expr, Source, TableSource, Unsupported
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.builder import SystemTableUse
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_implicit_collation
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, record_column_read
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.builder import SystemTableUse
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_implicit_collation
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, record_column_read
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.memoize import identity_cache
 
 #: Views nested deeper than this are treated as a cycle.
@@ -76,7 +76,7 @@ def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
 def lookup_for_read(node: exp.Table, current: str, plan_ctx: PlanContext) -> Table | View | SystemTable:
     """Look up a table that a query reads, and record the privilege that this requires.
 
-    The targets of a write are exempt: :mod:`aurora_mysql.sql.dml.privileges` records theirs.
+    The targets of a write are exempt: :mod:`aurora_mysql.sql.statements.dml.privileges` records theirs.
     """
     database = node.db or current
     if database and not is_target(node):

@@ -18,7 +18,7 @@ from sqlglot import exp
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
-from aurora_mysql.sql.lower_duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, normalize_names
+from aurora_mysql.sql.lower.duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, normalize_names
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items
 from aurora_mysql.sql.parse.parser import LIST_PARAM

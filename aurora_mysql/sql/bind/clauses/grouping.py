@@ -12,7 +12,7 @@ from aurora_mysql.sql.bind.clauses.functional_dependencies import Dependences
 from aurora_mysql.sql.bind.operations.conversions import to_displayed
 from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import (
     aggregate_order,
@@ -22,7 +22,7 @@ from aurora_mysql.sql.functions.aggregates import (
     is_bound_value,
     position_of,
 )
-from aurora_mysql.sql.lower_duckdb.comparison_keys import (
+from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     bytewise,
     collated_sql,
     group_key,
@@ -30,11 +30,12 @@ from aurora_mysql.sql.lower_duckdb.comparison_keys import (
     is_local_timestamp,
     needs_group_key,
 )
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, round_to_display_scale
-from aurora_mysql.sql.lower_duckdb.scope import Grouping, Scope, display_name, normalize_names
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, round_to_display_scale
+from aurora_mysql.sql.lower.duckdb.scope import Grouping, Scope, display_name, normalize_names
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.type_rules import types
 
 #: (item without its alias, its alias or '')
 Item = tuple[exp.Expression, str]

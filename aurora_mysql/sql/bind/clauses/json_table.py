@@ -12,10 +12,10 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.lower_duckdb.expression import WARN, as_document, text_literal
-from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.lower.duckdb.expression import WARN, as_document, text_literal
+from aurora_mysql.sql.lower.duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 _STRING_TYPES = {"VARCHAR": "varchar", "CHAR": "char", "NCHAR": "char", "NVARCHAR": "varchar", "TEXT": "text"}
 _STRING_TYPES |= {"MEDIUMTEXT": "mediumtext", "LONGTEXT": "longtext", "TINYTEXT": "tinytext"}

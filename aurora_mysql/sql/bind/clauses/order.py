@@ -12,9 +12,9 @@ from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
 from aurora_mysql.sql.bound_tree.tree import OrderTerm
 from aurora_mysql.sql.functions.aggregates import call_name, position_of
-from aurora_mysql.sql.lower_duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Relation, RelationColumn, Scope
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 

@@ -14,13 +14,14 @@ from aurora_mysql.sql.bind.operations.conversions import make_order_term
 from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.output import OptionalSort
 from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, OrderTerm
-from aurora_mysql.sql.lower_duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Relation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Relation
 from aurora_mysql.sql.plan.joins import BlockPlan
+from aurora_mysql.sql.type_rules import types
 
 
 class Order(NamedTuple):

@@ -20,10 +20,10 @@ from aurora_mysql.sql.bind.operations.nodes import get_bound
 from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bind.subqueries import NAMELESS
 from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.lower_duckdb.duckdb_forms import is_random
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.order_terms import order_by_first_row, split_term
-from aurora_mysql.sql.lower_duckdb.scope import (
+from aurora_mysql.sql.lower.duckdb.duckdb_forms import is_random
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.order_terms import order_by_first_row, split_term
+from aurora_mysql.sql.lower.duckdb.scope import (
     Scope,
 )
 from aurora_mysql.sql.plan.joins import covers

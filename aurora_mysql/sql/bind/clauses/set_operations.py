@@ -14,13 +14,14 @@ from aurora_mysql.sql.bind.operations.conversions import convert, make_equality_
 from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, python
 from aurora_mysql.sql.bind.output import OutputColumn, Query, cast_columns, needs_padding, unify_columns
 from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Select, SetOperation
-from aurora_mysql.sql.lower_duckdb.comparison_keys import group_key, needs_group_key
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.order_terms import combine_as_bytes
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.order_terms import combine_as_bytes
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.type_rules import types
 
 #: A UNION with more branches than this is written in a form that DuckDB handles faster.
 _BRANCH_THRESHOLD = 64

@@ -14,14 +14,15 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.operations.nodes import get_shown_text
 from aurora_mysql.sql.bind.output import Query
 from aurora_mysql.sql.bind.subqueries import EXACT
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.lower_duckdb.duckdb_forms import is_random
-from aurora_mysql.sql.lower_duckdb.expression import BranchText, TypedSql
-from aurora_mysql.sql.lower_duckdb.order_terms import split_term
-from aurora_mysql.sql.lower_duckdb.scope import RelationColumn
+from aurora_mysql.sql.lower.duckdb.duckdb_forms import is_random
+from aurora_mysql.sql.lower.duckdb.expression import BranchText, TypedSql
+from aurora_mysql.sql.lower.duckdb.order_terms import split_term
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn
 from aurora_mysql.sql.plan.dependencies import VOLATILE
 from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.type_rules import types
 
 #: A key in the meta of a query whose rows are the statement's result.
 RETURNED = "returned"

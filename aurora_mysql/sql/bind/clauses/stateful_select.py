@@ -11,13 +11,14 @@ from aurora_mysql.sql.bind.clauses.row_order import Order
 from aurora_mysql.sql.bind.output import OutputColumn, Query
 from aurora_mysql.sql.bind.protocols import QueryTranslator
 from aurora_mysql.sql.bind.stateful import Condition, StatefulStatement, read_stored_column
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.plan.dependencies import STATE
 from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.type_rules import types
 
 _NO_VALUE = "CAST(NULL AS BIGINT)", OutputColumn("", types.INT)
 

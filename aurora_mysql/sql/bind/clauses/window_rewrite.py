@@ -19,7 +19,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
-from aurora_mysql.sql.lower_duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.lower.duckdb.scope import Relation, RelationColumn, Scope
 from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
 
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)

@@ -15,8 +15,6 @@ from aurora_mysql.sql.bind.metadata.lengths import (
     get_bytes_per_char,
 )
 from aurora_mysql.sql.bind.metadata.terms import Term
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import (
     BINARY,
@@ -29,6 +27,8 @@ from aurora_mysql.sql.result_types import (
     ZEROFILL,
     from_type,
 )
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer expression becomes a TEXT or a BLOB column, as in MySQL.
 _MAX_VARCHAR_CHARS = 512

@@ -9,11 +9,11 @@ from typing import Any
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.sql.bind.metadata.terms import Term
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.lower_duckdb.scope import UNBOUNDED_CHARS
+from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Operations that return one of their operands, or only the first.
 CHOICES = frozenset(("case", "coalesce", "ifnull", "greatest", "least", "union"))

@@ -13,15 +13,15 @@ from typing import Any, NamedTuple
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.registry import Function
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Grouping
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Grouping
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 
 class Term(NamedTuple):

@@ -22,11 +22,12 @@ from aurora_mysql.sql.bind.operations.nodes import (
 )
 from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm
 from aurora_mysql.sql.functions.aggregates import call_name, find_aggregating_scope, find_rollup_keys, is_bound_value
 from aurora_mysql.sql.functions.windows import WINDOW_ONLY, resolve_window
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.type_rules import types
 
 #: Creates the node of one aggregate, as a part of a group or of a window.
 Maker = Callable[..., Expr]

@@ -16,7 +16,7 @@ from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import FUNCTIONS, find_function
 from aurora_mysql.sql.functions.registry import Volatility
-from aurora_mysql.sql.lower_duckdb.operators import COMPARISONS
+from aurora_mysql.sql.lower.duckdb.operators import COMPARISONS
 
 _RULES: dict[type, Callable[[Site], Expr]] = {
     **dict.fromkeys(COMPARISONS, predicates.bind_comparison),

@@ -18,19 +18,20 @@ from aurora_mysql.sql.bind.operations.conversions import (
 )
 from aurora_mysql.sql.bind.operations.nodes import call, constant, get_bound, make_opcode, require, share
 from aurora_mysql.sql.bind.operations.variables import to_unrounded
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.lower_duckdb import parameters
-from aurora_mysql.sql.lower_duckdb.builder import Builder, date_rules
-from aurora_mysql.sql.lower_duckdb.coercibility import common_collation, connection_collation
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.operators import (
+from aurora_mysql.sql.lower.duckdb import parameters
+from aurora_mysql.sql.lower.duckdb.builder import Builder, date_rules
+from aurora_mysql.sql.lower.duckdb.coercibility import common_collation, connection_collation
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.operators import (
     adopt_character_set,
     convert_year,
     find_rounded_scale,
     find_tolerance,
     is_exact_key_search,
 )
+from aurora_mysql.sql.type_rules import types
 
 _ORDERED = ("<", "<=", ">", ">=")
 

@@ -18,10 +18,11 @@ from aurora_mysql.sql.bind.operations.nodes import (
     require,
 )
 from aurora_mysql.sql.bind.operations.variables import to_unrounded
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
-from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION
+from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import find_udf
 
 #: Rounding to a scale never overflows this precision.

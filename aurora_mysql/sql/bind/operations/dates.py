@@ -12,12 +12,13 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.operations.conversions import cast, to_datetime, to_double, to_int, to_text, to_time, udf
 from aurora_mysql.sql.bind.operations.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
-from aurora_mysql.sql.lower_duckdb.builder import date_rules
+from aurora_mysql.sql.lower.duckdb.builder import date_rules
+from aurora_mysql.sql.type_rules import types
 
 _MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
 _SECOND_US = 1_000_000

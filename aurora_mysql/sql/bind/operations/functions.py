@@ -25,7 +25,7 @@ from aurora_mysql.sql.bind.operations.nodes import (
 )
 from aurora_mysql.sql.bind.operations.operators import bind_branches, bind_modulo, get_signedness, to_operands
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import Function, Volatility
@@ -36,8 +36,9 @@ from aurora_mysql.sql.functions.scalar.string_search import (
     find_set_definition,
     is_sensitive_language,
 )
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower_duckdb.parameters import warning_token
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower.duckdb.parameters import warning_token
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import find_udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
 

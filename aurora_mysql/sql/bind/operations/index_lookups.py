@@ -23,12 +23,13 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.operations.conversions import to_text
 from aurora_mysql.sql.bind.operations.nodes import call, get_bound, make_opcode, python, require
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, IndexLookup, PythonFunction
 from aurora_mysql.sql.functions.fulltext import resolve_match
-from aurora_mysql.sql.lower_duckdb.scope import RelationColumn
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.dependencies import Dependencies
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.fulltext import parse_search
 
 #: For each function, the arguments that may be an indexed array, and the elements that the array then has of the other.

@@ -32,12 +32,13 @@ from aurora_mysql.sql.bind.operations.nodes import (
 )
 from aurora_mysql.sql.bind.operations.site import Site
 from aurora_mysql.sql.bind.operations.variables import to_unrounded
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions import column_coercion
-from aurora_mysql.sql.lower_duckdb.parameters import warning_token
+from aurora_mysql.sql.lower.duckdb.parameters import warning_token
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.diagnostics import division_by_zero
 
 _ARITHMETIC: dict[type, str] = {exp.Add: "add", exp.Sub: "subtract", exp.Mul: "multiply"}

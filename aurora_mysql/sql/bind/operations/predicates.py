@@ -24,16 +24,17 @@ from aurora_mysql.sql.bind.operations.nodes import (
     share,
 )
 from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.coercibility import common_collation, connection_collation, search_operand
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.coercibility import common_collation, connection_collation, search_operand
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.parse.parentheses import row_items
 from aurora_mysql.sql.parse.parser import LIST_PARAM
 from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.like import like_bytes
 
 _NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}

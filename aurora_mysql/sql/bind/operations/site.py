@@ -9,11 +9,11 @@ from sqlglot import exp
 
 from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr, Query
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.registry import Function
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules.types import SqlType
 
 
 @dataclass(slots=True)

@@ -11,11 +11,12 @@ from typing import Any
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.bound_tree.types import SqlType
-from aurora_mysql.sql.lower_duckdb.literals import format_variable
+from aurora_mysql.sql.lower.duckdb.literals import format_variable
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
 
 

@@ -11,12 +11,12 @@ from sqlglot import exp, parse_one
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.wide_decimal import is_wide, round_to_scale
 from aurora_mysql.catalog.values.zero_date import ZeroDate
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
-from aurora_mysql.sql.lower_duckdb.parameters import to_session_time
+from aurora_mysql.sql.lower.duckdb.parameters import to_session_time
 from aurora_mysql.sql.parse.tokens.statement import to_literal
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
 
 
 def to_column_literal(column: Column, value: Value, ctx: SessionContext) -> exp.Expression:

@@ -22,12 +22,13 @@ from aurora_mysql.sql.bind.output import OutputColumn, Query, SelectSql, bind_it
 from aurora_mysql.sql.bind.select import bind_query, finish_translation, new_translator
 from aurora_mysql.sql.bind.stateful import StatefulStatement, read_stored_column, refuse_form
 from aurora_mysql.sql.bind.translator import Translator
-from aurora_mysql.sql.bound_tree import tree, types
+from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.lower_duckdb.scope import Relation, Scope
+from aurora_mysql.sql.lower.duckdb.scope import Relation, Scope
 from aurora_mysql.sql.plan.locks import LockRules
 from aurora_mysql.sql.plan.searches import Search
+from aurora_mysql.sql.type_rules import types
 
 #: DuckDB refuses a larger LIMIT.
 _MAX_LIMIT = 2**62 - 1

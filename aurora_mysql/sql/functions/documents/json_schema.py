@@ -6,11 +6,11 @@ import json
 
 from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.documents.schema_validator import Violation, find_violation
 from aurora_mysql.sql.functions.documents.schemas import Schema
 from aurora_mysql.sql.functions.parameters import STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 from aurora_mysql.util.memoize import bounded_cache
 

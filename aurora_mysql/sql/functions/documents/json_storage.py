@@ -7,9 +7,9 @@ from decimal import Decimal
 from typing import Any
 
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import DOCUMENT
 from aurora_mysql.sql.functions.registry import builtin
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 
 #: An array or object up to this size has offsets of two bytes instead of four.

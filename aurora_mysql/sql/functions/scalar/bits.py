@@ -9,12 +9,12 @@ from __future__ import annotations
 import operator
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import UNSIGNED
 from aurora_mysql.sql.functions.registry import builtin
-from aurora_mysql.sql.lower_duckdb import duckdb_forms
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_blob, as_unsigned, evaluate_once
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_unsigned, evaluate_once
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 
 _OPERATORS = {"&": operator.and_, "|": operator.or_, "^": operator.xor}

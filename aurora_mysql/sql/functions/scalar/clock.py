@@ -9,12 +9,10 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.registry import Volatility, in_duckdb, special
 from aurora_mysql.sql.functions.scalar.temporal_conversion import date_format
-from aurora_mysql.sql.lower_duckdb import zero_dates
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import zero_dates
+from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_calendar_date,
     as_calendar_datetime,
@@ -25,10 +23,12 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.parameters import Now
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.parameters import Now
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
 #: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.

@@ -7,15 +7,15 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, first_length, in_duckdb
-from aurora_mysql.sql.lower_duckdb import operators
-from aurora_mysql.sql.lower_duckdb.branch_text import with_branch_text
-from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.branch_text import with_branch_text
+from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION, TypedSql, as_datetime, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 

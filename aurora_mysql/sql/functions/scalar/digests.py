@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.statistics.statement_stats import is_known_keyword
 from aurora_mysql.sql.functions.parameters import STRING
 from aurora_mysql.sql.functions.registry import builtin, unbounded_length
 from aurora_mysql.sql.parse.grammar.statements import check_parameters, check_text
 from aurora_mysql.sql.parse.tokens.digest import MAX_SCANNED_CHARS, Digest, compute_digest
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, split
+from aurora_mysql.sql.type_rules import types
 
 
 def _check_syntax(sql: str) -> None:

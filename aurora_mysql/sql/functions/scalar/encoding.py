@@ -14,7 +14,6 @@ from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
 from aurora_mysql.sql.functions.registry import (
     FUNCTIONS,
@@ -25,7 +24,7 @@ from aurora_mysql.sql.functions.registry import (
     in_duckdb,
     unbounded_length,
 )
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
     as_integer,
@@ -33,8 +32,9 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     as_unsigned,
     evaluate_once,
 )
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf import size_guard
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import is_too_long

@@ -7,10 +7,9 @@ from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
 from aurora_mysql.sql.functions.registry import builtin, in_duckdb, string_like, unbounded_length
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_double,
@@ -19,7 +18,8 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     as_string,
     as_unsigned,
 )
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, find_locale, get_locale
 from aurora_mysql.sql.udf.registry import udf

@@ -10,7 +10,6 @@ from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.context.replica_control import parse_file_number
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -18,10 +17,11 @@ from aurora_mysql.sql.functions.parameters import STRING
 from aurora_mysql.sql.functions.registry import Volatility, builtin, in_duckdb
 from aurora_mysql.sql.functions.row_calls import sleep
 from aurora_mysql.sql.functions.scalar.information import translate_session_call
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.parameters import string_double
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.parameters import string_double
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
 
 _POLL_S = 0.01
 

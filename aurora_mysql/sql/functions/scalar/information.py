@@ -13,24 +13,24 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.timestamp_default import local_default
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import accounts_of
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.registry import UNLIMITED, Volatility, builtin, in_duckdb, special
 from aurora_mysql.sql.functions.row_calls import session_row_call, sleep
-from aurora_mysql.sql.lower_duckdb.builder import SessionCall
-from aurora_mysql.sql.lower_duckdb.casts import cast_to
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql, as_double, as_integer, as_unsigned
-from aurora_mysql.sql.lower_duckdb.parameters import string_double
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.short_circuit import referenced_tables
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.builder import SessionCall
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_integer, as_unsigned
+from aurora_mysql.sql.lower.duckdb.parameters import string_double
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.short_circuit import referenced_tables
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.ddl.printer import quote_account
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Given the plan's context, returns the function that reads a value from a session.
 _Reader = Callable[[PlanContext], Callable[[SessionContext], Value]]

@@ -10,11 +10,10 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.registry import special
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower_duckdb.casts import cast_signed
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower.duckdb.casts import cast_signed
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_calendar_datetime,
@@ -28,9 +27,10 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     temporal_string,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.tokens.keywords import INTERVAL_UNITS
+from aurora_mysql.sql.type_rules import types
 
 #: Units that leave a date a date.
 _DATE_UNITS = {"YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "YEAR_MONTH"}

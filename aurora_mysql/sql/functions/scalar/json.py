@@ -13,18 +13,18 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
-from aurora_mysql.sql.lower_duckdb import duckdb_forms
-from aurora_mysql.sql.lower_duckdb.casts import cast
-from aurora_mysql.sql.lower_duckdb.duckdb_errors import error_expression
-from aurora_mysql.sql.lower_duckdb.expression import WARN, TypedSql, as_document, as_string, evaluate_once
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.casts import cast
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
+from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_document, as_string, evaluate_once
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json import compare, json_quote, loads, order_key, parse_argument, parse_string
 from aurora_mysql.sql.udf.json_path import (
     assign,

@@ -7,9 +7,9 @@ import re
 import uuid
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import Volatility, builtin
+from aurora_mysql.sql.type_rules import types
 
 _UUID = re.compile(r"\{?[0-9a-fA-F]{8}-?(?:[0-9a-fA-F]{4}-?){3}[0-9a-fA-F]{12}\}?")
 #: The most characters of an invalid value that an error message quotes.

@@ -11,12 +11,10 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DOUBLE
 from aurora_mysql.sql.functions.registry import Volatility, builtin, in_duckdb
-from aurora_mysql.sql.lower_duckdb import arithmetic, duckdb_forms, wide_decimals
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import arithmetic, duckdb_forms, wide_decimals
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_double,
@@ -25,7 +23,9 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     as_string,
     evaluate_once,
 )
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
 from aurora_mysql.sql.udf.registry import udf
 

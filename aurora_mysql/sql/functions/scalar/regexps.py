@@ -19,12 +19,12 @@ import regex
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter, is_case_sensitive
 from aurora_mysql.sql.functions.registry import SAME_STRING, Function, builtin, first_length, unbounded_length
-from aurora_mysql.sql.lower_duckdb import duckdb_forms
-from aurora_mysql.sql.lower_duckdb.expression import CONNECTION_COLLATION, SESSION, TypedSql, text_literal
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION, SESSION, TypedSql, text_literal
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.icu.pattern import translate_pattern
 from aurora_mysql.sql.udf.icu.replacement import count_literal_characters, list_inserted_groups, translate_replacement

@@ -18,7 +18,6 @@ from aurora_mysql.catalog.collations.keys import (
     is_language_collation,
 )
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -31,18 +30,18 @@ from aurora_mysql.sql.functions.registry import (
     string_like,
     unbounded_length,
 )
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, operators
-from aurora_mysql.sql.lower_duckdb.binary_strings import is_binary_operation, to_byte_text
-from aurora_mysql.sql.lower_duckdb.casts import MAX_CAST_LENGTH, cast
-from aurora_mysql.sql.lower_duckdb.coercibility import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
+from aurora_mysql.sql.lower.duckdb.binary_strings import is_binary_operation, to_byte_text
+from aurora_mysql.sql.lower.duckdb.casts import MAX_CAST_LENGTH, cast
+from aurora_mysql.sql.lower.duckdb.coercibility import (
     IMPLICIT,
     check_mix,
     coercibility_of,
     combine_collations,
     connection_collation,
 )
-from aurora_mysql.sql.lower_duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
+from aurora_mysql.sql.lower.duckdb.expression import (
     CONNECTION_COLLATION,
     TypedSql,
     as_blob,
@@ -51,9 +50,10 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_padding
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 
 #: LOCATE's start position. An explicit 0 finds nothing, but the UDF takes 0 for an omitted argument.

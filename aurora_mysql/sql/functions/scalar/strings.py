@@ -10,7 +10,6 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
     ALL,
@@ -23,10 +22,10 @@ from aurora_mysql.sql.functions.registry import (
     string_like,
     unbounded_length,
 )
-from aurora_mysql.sql.lower_duckdb import duckdb_forms
-from aurora_mysql.sql.lower_duckdb.casts import check_utf8, convert_charset
-from aurora_mysql.sql.lower_duckdb.coercibility import comparison_collation, connection_collation
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.casts import check_utf8, convert_charset
+from aurora_mysql.sql.lower.duckdb.coercibility import comparison_collation, connection_collation
+from aurora_mysql.sql.lower.duckdb.expression import (
     SESSION,
     WARN,
     TypedSql,
@@ -37,9 +36,10 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.size_guard import guard_packet_size, guard_padding, guard_size
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size, guard_padding, guard_size
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT, is_too_long
 

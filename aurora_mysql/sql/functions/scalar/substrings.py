@@ -7,14 +7,13 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import INT, STRING
 from aurora_mysql.sql.functions.registry import FIRST, SAME_STRING, builtin, first_length, special
 from aurora_mysql.sql.functions.scalar.numeric import constant_integer
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, operators
-from aurora_mysql.sql.lower_duckdb.binary_strings import from_byte_text, is_binary_operation, to_byte_text
-from aurora_mysql.sql.lower_duckdb.coercibility import check_mix
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
+from aurora_mysql.sql.lower.duckdb.binary_strings import from_byte_text, is_binary_operation, to_byte_text
+from aurora_mysql.sql.lower.duckdb.coercibility import check_mix
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_integer,
@@ -23,8 +22,9 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import UNBOUNDED_CHARS, Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS, Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 
 #: The largest position and length that DuckDB's substr() accepts.

@@ -10,14 +10,12 @@ from operator import attrgetter
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DATE, DATETIME, INT, Parameter
 from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import temporal_string_sql
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_calendar_date,
@@ -30,8 +28,10 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     text_literal,
     zero_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, get_locale
 from aurora_mysql.sql.udf.temporal import year_and_week
 

@@ -10,14 +10,12 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate, encode_zero_date
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import DATETIME, DATETIME_OR_ZERO, DOUBLE, INT, STRING, TIME, WARNINGS
 from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
 from aurora_mysql.sql.functions.scalar.intervals import null_on_overflow
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower_duckdb.builder import date_rules, zero_date_level
-from aurora_mysql.sql.lower_duckdb.expression import (
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower.duckdb.builder import date_rules, zero_date_level
+from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
     TypedSql,
     as_calendar_datetime,
@@ -30,8 +28,10 @@ from aurora_mysql.sql.lower_duckdb.expression import (
     temporal_string,
     text_literal,
 )
-from aurora_mysql.sql.lower_duckdb.scope import Scope
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.scope import Scope
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf import temporal_format
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE

@@ -9,8 +9,6 @@ from typing import Any
 from aurora_mysql.spatial.geometry import EMPTY, FUNCTION_NAME, Geometry, Kind, SpatialError, make_envelope, make_point
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,
@@ -19,6 +17,8 @@ from aurora_mysql.sql.functions.spatial.definition import (
     require_plane,
     spatial,
 )
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 
 
 def _getter_or_setter(getter_type: SqlType, setter_type: SqlType, arg_types: Sequence[SqlType]) -> SqlType:

@@ -12,7 +12,6 @@ from aurora_mysql.spatial.operations import BufferStyle
 from aurora_mysql.spatial.projections import transform
 from aurora_mysql.spatial.reference_systems import WGS84_SRID, convert_length, get_system
 from aurora_mysql.spatial.shape import Shape
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,
@@ -23,6 +22,7 @@ from aurora_mysql.sql.functions.spatial.definition import (
     spatial,
     wrong_arguments,
 )
+from aurora_mysql.sql.type_rules import types
 
 _DEFAULT_EARTH_RADIUS_M = 6_370_986
 #: In the order of their codes, from 1. A strategy's value is its code and its number.

@@ -21,7 +21,6 @@ from aurora_mysql.spatial.geometry import (
 )
 from aurora_mysql.spatial.shape import Shape
 from aurora_mysql.spatial.wkb import check_stored, read_srid, read_stored, write_stored
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import BYTES, DOUBLE, SHAPE
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,
@@ -29,6 +28,7 @@ from aurora_mysql.sql.functions.spatial.definition import (
     spatial,
     wrong_arguments,
 )
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
 
 _PART_KINDS = {**MEMBER_KINDS, Kind.LINESTRING: Kind.POINT, Kind.POLYGON: Kind.LINESTRING}

@@ -16,12 +16,12 @@ from aurora_mysql.spatial.geometry import FUNCTION_NAME, Geometry, Kind, Spatial
 from aurora_mysql.spatial.reference_systems import MAX_SRID, PLANE, ReferenceSystem, get_system
 from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import check_stored, write_stored
-from aurora_mysql.sql.bound_tree import types
-from aurora_mysql.sql.bound_tree.types import SqlType
 from aurora_mysql.sql.functions.parameters import SHAPE, Parameter
 from aurora_mysql.sql.functions.registry import UNLIMITED, Function, ReturnRule, register
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 _F = TypeVar("_F", bound=Callable[..., Any])

@@ -17,7 +17,6 @@ from aurora_mysql.spatial.reference_systems import WGS84_SRID, ReferenceSystem
 from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import read_wkb, write_wkb
 from aurora_mysql.spatial.wkt import read_wkt, write_wkt
-from aurora_mysql.sql.bound_tree import types
 from aurora_mysql.sql.functions.parameters import ANY, BYTES, DOUBLE, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.registry import unbounded_length
 from aurora_mysql.sql.functions.spatial.definition import (
@@ -26,8 +25,9 @@ from aurora_mysql.sql.functions.spatial.definition import (
     find_system,
     spatial,
 )
-from aurora_mysql.sql.lower_duckdb.expression import TypedSql
-from aurora_mysql.sql.lower_duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 
 #: The word for each type in names such as ST_PolyFromText.

@@ -8,10 +8,10 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from aurora_mysql.sql.bound_tree.types import MAX_DIGITS
-from aurora_mysql.sql.lower_duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import NOT_FIXED, ZEROFILL
+from aurora_mysql.sql.type_rules.types import MAX_DIGITS
 
 #: Lengths from this value on need a prefix of more than one byte.
 SHORT_BYTES = 124

@@ -69,7 +69,8 @@ def reopen(directory: Path) -> None:
 def test_keys_of_a_newer_interpreter_are_rebuilt_once_and_no_row_is_lost(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("aurora_mysql.sql.ddl.create.with_current_keys", lambda table: table)  # keys of version 2
+    # The table gets keys of version 2.
+    monkeypatch.setattr("aurora_mysql.sql.statements.ddl.create.with_current_keys", lambda table: table)
     texts = [f"a{character}" for character in NEWER_KEYS]
 
     async def create(session: SchemaSession) -> str:

@@ -7,7 +7,7 @@ import pytest
 
 from aurora_mysql.catalog.column_conversion import mysql_convert
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.sql.ddl.rows import conversion
+from aurora_mysql.sql.statements.ddl.rows import conversion
 from tests.support.outcomes import outcomes_of
 
 TEXT = ColumnType("text", charset="utf8mb4", collation="utf8mb4_0900_ai_ci")

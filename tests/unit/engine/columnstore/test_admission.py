@@ -14,8 +14,8 @@ from aurora_mysql.engine.columnstore.admission import AdmissionControl, Admissio
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.run.row_query import through_duckdb
-from aurora_mysql.sql.select.planner import plan_select
-from aurora_mysql.sql.select.select_plan import SelectPlan
+from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from tests.support.engine_world import until
 from tests.support.query_session import QuerySession, parse, rows_of
 from tests.support.schema_session import SchemaSession, with_session

@@ -15,7 +15,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind import common_subexpressions, subqueries
 from aurora_mysql.sql.bind.select import translate_select
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.lower_duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from tests.support.grown.kinds.nesting import filled, templates
 from tests.support.query_session import DuckDbSession, parse
 from tests.support.schema_session import SchemaSession, with_session

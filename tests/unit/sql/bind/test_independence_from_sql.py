@@ -9,7 +9,7 @@ import pytest
 from aurora_mysql.sql.bind import translator
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.spatial import definition
-from aurora_mysql.sql.lower_duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.builder import Builder
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import with_session
 

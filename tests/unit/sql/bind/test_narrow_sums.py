@@ -12,10 +12,10 @@ from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.run.row_query import through_duckdb
-from aurora_mysql.sql.select import select_plan
-from aurora_mysql.sql.select.locking_query import LockingQuery
-from aurora_mysql.sql.select.planner import plan_select
-from aurora_mysql.sql.select.select_plan import SelectPlan
+from aurora_mysql.sql.statements.select import select_plan
+from aurora_mysql.sql.statements.select.locking_query import LockingQuery
+from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from tests.support import query_session
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession

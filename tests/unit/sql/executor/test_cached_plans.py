@@ -16,7 +16,7 @@ from aurora_mysql.sql.bind.output import OutputColumn
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import ResultColumn
 from tests.support.schema_session import Services, with_session
-from tests.unit.sql.dml.test_concurrent_writes import Harness
+from tests.unit.sql.statements.dml.test_concurrent_writes import Harness
 
 #: Shared objects at which the reference search stops. A result column name may be a literal, but its length is bounded.
 _CODE = (type, types.ModuleType, types.BuiltinFunctionType, types.FrameType)

@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 from aurora_mysql.sql.parse.tokens.statement import split
 from tests.support.schema_session import with_session
-from tests.unit.sql.dml.test_concurrent_writes import Harness
+from tests.unit.sql.statements.dml.test_concurrent_writes import Harness
 
 SETUP = (
     "CREATE TABLE t (id INT PRIMARY KEY, n INT)",

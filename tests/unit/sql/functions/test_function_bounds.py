@@ -9,7 +9,7 @@ import pyarrow as pa
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.lower_duckdb import size_guard
+from aurora_mysql.sql.lower.duckdb import size_guard
 from aurora_mysql.sql.udf import size_guard as udf_size_guard
 from tests.support.query_session import DuckDbSession
 from tests.support.schema_session import SchemaSession, with_session

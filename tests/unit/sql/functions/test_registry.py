@@ -19,9 +19,9 @@ from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.registry import Function, Volatility
-from aurora_mysql.sql.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.run.row_query import through_duckdb
-from aurora_mysql.sql.select.planner import plan_select
+from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
+from aurora_mysql.sql.statements.select.planner import plan_select
 from tests.support.query_session import QuerySession, parse, rows_in
 from tests.support.schema_session import SchemaSession, with_session
 

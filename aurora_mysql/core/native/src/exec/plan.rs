@@ -1,4 +1,4 @@
-//! The format of a row program, which `sql/lower_rows/` writes as JSON. Programs are never stored, so it may change freely.
+//! The format of a row program, which `sql/lower/rows/` writes as JSON. Programs are never stored, so it may change freely.
 //!
 //! A program is a flat list of instructions over registers, cursors and row buffers. These are all the state of an
 //! execution, so it can pause at any instruction, and it never recurses. The first registers hold the parameters.

@@ -1,4 +1,4 @@
-//! What the row writer knows about a table and a statement. `sql/write/` writes the JSON, which is never stored.
+//! What the row writer knows about a table and a statement. `sql/statements/row_writer/` writes the JSON, which is never stored.
 //!
 //! A `call` is the number under which Python has the same step, for the values that the core can't handle.
 

@@ -1,7 +1,7 @@
 //! The row writer. It builds rows, enforces all constraints, cascades changes, and adds the rows to the transaction.
 //!
 //! Its functions are asynchronous, so that they can pause anywhere to ask Python: for a wait, a trigger, the rows of a
-//! table that isn't loaded, an unusual value, or a warning or an error. `sql/write/requests.py` has a method for each
+//! table that isn't loaded, an unusual value, or a warning or an error. `sql/statements/row_writer/requests.py` has a method for each
 //! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
 
 mod change;

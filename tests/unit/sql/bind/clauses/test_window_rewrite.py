@@ -10,7 +10,7 @@ from decimal import Decimal
 import pytest
 
 from aurora_mysql.sql.bind.select import translate_select
-from aurora_mysql.sql.select.select_plan import SelectPlan
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession
 from tests.support.shared_engine import with_shared_session

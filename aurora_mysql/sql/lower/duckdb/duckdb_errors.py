@@ -1,0 +1,61 @@
+"""Map DuckDB's run-time errors to MySQL errors."""
+
+from __future__ import annotations
+
+import errno
+import re
+
+import duckdb
+
+from aurora_mysql.engine.columnstore.file_errors import find_file_failure
+from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.sql.lower.duckdb.expression import text_literal
+from aurora_mysql.util.recursion_limit import stack_overrun_error
+
+#: Matches error('AURORA:<number>:<argument>'), which translated SQL raises on purpose.
+_EXPLICIT_ERROR = re.compile(r"AURORA:(\d+):([^\n]*)")
+_OVERFLOW = re.compile(
+    r"""Overflow|out of range|Could not cast value|Could not convert string ['"]-?[\d.]+['"] to (?:U?INT|DECIMAL)"""
+)
+_ARGUMENT = re.compile(r"Argument for (\w+) must be")
+#: A MySQLError that a Python function raised inside DuckDB prints as "(number, 'state', ...)" or with its text.
+_RAISED = re.compile(r"MySQLError: (?:ERROR )?\(?(\d{3,4})[^:]*:? ?(.*)")
+
+
+def error_expression(error: MySQLError) -> str:
+    """Return a DuckDB expression that raises `error` when it is evaluated."""
+    return f"error({text_literal(f'MySQLError: {error.errno}: {error.message}')})"
+
+
+def map_duckdb_error(error: duckdb.Error) -> MySQLError:
+    if (failure := find_file_failure(error)) is not None:
+        return mysql_error(1030, errno.EIO, failure[:200])
+    text = str(error)
+    explicit = _EXPLICIT_ERROR.search(text)
+    if explicit is not None:
+        values = (explicit[2], "expression") if explicit[1] == "1690" else (explicit[2],)
+        return mysql_error(int(explicit[1]), *values)
+    raised = _RAISED.search(text)
+    if raised is not None and int(raised[1]) in ERRORS:
+        number = int(raised[1])
+        return MySQLError(number, ERRORS[number][0], raised[2].strip())
+    argument = _ARGUMENT.search(text)
+    if argument is not None:
+        return mysql_error(1210, argument[1])
+    if "bit strings of different sizes" in text:
+        return mysql_error(3513)
+    if "More than one row returned by a subquery" in text:
+        return mysql_error(1242)
+    if "must appear in the GROUP BY clause" in text:
+        return mysql_error(1140, 1, "")
+    if "Max expression depth limit" in text or "the UDF: RecursionError" in text:
+        return stack_overrun_error()
+    if isinstance(error, duckdb.OutOfMemoryException) or "the UDF: MemoryError" in text:
+        return mysql_error(1041)
+    if isinstance(error, duckdb.OutOfRangeException | duckdb.ConversionException) and _OVERFLOW.search(text):
+        is_decimal = "DECIMAL" in text or "HUGEINT addition" in text  # the latter is that of a sum
+        kind = "DECIMAL" if is_decimal else "BIGINT UNSIGNED" if "UINT64" in text else "BIGINT"
+        if "DOUBLE" in text and "DECIMAL" not in text and "INT" not in text:
+            kind = "DOUBLE"
+        return mysql_error(1690, kind, "expression")
+    return mysql_error(1815, " ".join(text.split())[:200])

@@ -1,0 +1,289 @@
+"""Native DuckDB fast paths for functions that need a Python UDF only for unusual arguments.
+
+A UDF handles every case but costs microseconds per row. Each function here returns SQL that uses a native expression
+for ordinary values and `slow`, the UDF call, for the rest:
+
+    CASE WHEN regexp_full_match(x, '-?[0-9]{1,18}') THEN CAST(x AS BIGINT) ELSE my_int(x, ...) END
+
+That repeats the argument, so for a long argument only the UDF call is returned.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+
+from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
+from aurora_mysql.sql.lower.duckdb import zero_dates
+
+#: Arguments whose SQL is longer than this are not repeated.
+MAX_REPEATED_LENGTH = 400
+#: The placeholder in all SQL that may warn (`expression.WARN`). Such SQL must not be repeated.
+_WARNS = "\x01W\x01"
+#: Delimits a numbered placeholder that replaces the SQL of a long argument; see
+#: :mod:`aurora_mysql.sql.bind.common_subexpressions`.
+SUBEXPRESSION_MARK = "\x02"
+
+_DAY = r"(000[1-9]|00[1-9][0-9]|0[1-9][0-9]{2}|[1-9][0-9]{3})-[0-9]{2}-[0-9]{2}"
+_TIME_OF_DAY = r"([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]"
+
+
+def is_random(sql: str) -> bool:
+    """Return True if each occurrence of `sql` would have another value."""
+    return "random()" in sql or "uuid()" in sql or "my_random_bytes(" in sql
+
+
+def may_repeat(*arguments: str) -> bool:
+    """Return True if the SQL of these arguments may be written more than once."""
+    if sum(map(len, arguments)) > MAX_REPEATED_LENGTH:
+        return False
+    return not any(
+        _WARNS in argument or SUBEXPRESSION_MARK in argument or is_random(argument) for argument in arguments
+    )
+
+
+def _fast_if_matches(value: str, pattern: str, fast: str, slow: str) -> str:
+    """Return SQL that evaluates `fast` for values that fully match `pattern`, and `slow` for the rest."""
+    if not may_repeat(value):
+        return slow
+    return f"CASE WHEN regexp_full_match({value}, '{pattern}') THEN {fast} ELSE {slow} END"
+
+
+def string_to_double(value: str, slow: str) -> str:
+    return _fast_if_matches(value, "-?[0-9]{1,15}([.][0-9]{1,15})?", f"CAST({value} AS DOUBLE)", slow)
+
+
+def string_to_integer(value: str, slow: str) -> str:
+    return _fast_if_matches(value, "-?[0-9]{1,18}", f"CAST({value} AS BIGINT)", slow)
+
+
+def string_to_decimal(value: str, precision: int, scale: int, slow: str) -> str:
+    """Convert a string to DECIMAL(precision, scale). Values that need rounding or overflow take the slow path."""
+    int_digits = precision - scale
+    if not int_digits:
+        return slow
+    fraction = f"([.][0-9]{{1,{scale}}})?" if scale else ""
+    fast = f"CAST({value} AS DECIMAL({precision},{scale}))"
+    return _fast_if_matches(value, f"-?[0-9]{{1,{int_digits}}}{fraction}", fast, slow)
+
+
+def string_to_datetime(value: str, slow: str) -> str:
+    """Convert 'YYYY-MM-DD' with an optional ' hh:mm:ss' to TIMESTAMP."""
+    if not may_repeat(value):
+        return slow
+    syntax = f"regexp_full_match({value}, '{_DAY}( {_TIME_OF_DAY})?')"
+    return f"COALESCE(CASE WHEN {syntax} THEN TRY_CAST({value} AS TIMESTAMP) END, {slow})"
+
+
+def datetime_to_string(value: str, digits: int, *, zero: bool, slow: str) -> str:
+    """Format a TIMESTAMP with `digits` fractional digits. Pass `zero` if it may be a zero date."""
+    if not may_repeat(value):
+        return slow
+    fast = f"left(strftime({value}, '%Y-%m-%d %H:%M:%S.%f'), {20 + digits})" if digits else ""
+    fast = fast or f"left(CAST({value} AS VARCHAR), 19)"
+    return f"CASE WHEN {zero_dates.is_real_date(value, 'datetime')} THEN {fast} ELSE {slow} END" if zero else fast
+
+
+def double_to_string(value: str, slow: str) -> str:
+    """Format a DOUBLE with the shortest digits and no exponent, as MySQL does from 0.0001 to 1e15."""
+    if not may_repeat(value):
+        return slow
+    formatted = f"CAST({value} AS VARCHAR)"
+    trimmed = f"CASE WHEN suffix({formatted}, '.0') THEN left({formatted}, -2) ELSE {formatted} END"
+    fast = f"WHEN abs({value}) < 1e15 AND abs({value}) >= 0.0001 THEN {trimmed}"
+    return f"CASE WHEN {value} = 0 THEN '0' {fast} ELSE {slow} END"
+
+
+def locate(needle: str, haystack: str, *, exact: bool, slow: str) -> str:
+    """Translate LOCATE() without a start position. For ASCII strings, lower() is all the folding needed."""
+    if exact:
+        return f"instr({haystack}, {needle})"
+    if not may_repeat(needle, haystack):
+        return slow
+    is_ascii = f"strlen({haystack}) = length({haystack}) AND strlen({needle}) = length({needle})"
+    return f"CASE WHEN {is_ascii} THEN instr(lower({haystack}), lower({needle})) ELSE {slow} END"
+
+
+def substring_index(value: str, delimiter: str, count: int) -> str:
+    """Translate SUBSTRING_INDEX() for a non-empty delimiter and a non-zero count."""
+    parts = f"string_split({value}, {delimiter})"
+    if abs(count) == 1:
+        return f"{parts}[{count}]"
+    return f"array_to_string({parts}[{f':{count}' if count > 0 else f'{count}:'}], {delimiter})"
+
+
+#: The regular expression syntax that means the same in DuckDB and ICU: characters, sets, groups, quantifiers.
+_PORTABLE_REGEX = re.compile(
+    r"""\^? (?: [A-Za-z0-9\ _@,:;=/%&#!~<>"'.|-] | \\[.*+?()|/@-] | \[\^?[A-Za-z0-9\ _@.,:;/%&#!+*-]+\] | \((?!\?) | \)
+        | (?<![*+?{(|^]) (?:[*+?] | \{[0-9]{1,2}(?:,[0-9]{0,2})?\}) )+ \$?""",
+    re.VERBOSE,
+)
+_LINE_ENDS = r"\n-\r\x{85}\x{2028}\x{2029}"
+_COUNTED = re.compile(r"(\)?)\{([0-9]+),?([0-9]*)\}")
+#: DuckDB refuses a pattern with more repetitions, and Python's parser one whose groups are nested much deeper.
+_MAX_REGEX_COPIES, _MAX_REGEX_GROUPS = 1000, 100
+
+
+def try_native_regex(pattern: str) -> str | None:
+    """Return `pattern` for DuckDB's regexp_matches, or None if it could match differently than in ICU."""
+    if not _PORTABLE_REGEX.fullmatch(pattern) or any(set_syntax in pattern for set_syntax in ("&&", "--", "[:")):
+        return None
+    counts = [(group, max(int(low), int(high or 0), 1)) for group, low, high in _COUNTED.findall(pattern)]
+    copies = math.prod(count for group, count in counts if group) * (sum(n for group, n in counts if not group) or 1)
+    if copies > _MAX_REGEX_COPIES or pattern.count("(") > _MAX_REGEX_GROUPS:
+        return None
+    try:
+        re.compile(pattern)
+    except re.error:
+        return None
+    # In ICU '.' matches no line end, and '$' also matches before a final one.
+    forms = {".": f"[^{_LINE_ENDS}]", "$": rf"(?:\r\n|[{_LINE_ENDS}])?\z"}
+    return re.sub(r"\\.|\[[^\]]*\]|[.$]", lambda term: forms.get(term[0], term[0]), pattern)
+
+
+#: Numeric STR_TO_DATE specifiers, with DuckDB's strptime specifier and the number of digits.
+_DIGITS = {"Y": ("%Y", 4), "m": ("%m", 2), "d": ("%d", 2), "H": ("%H", 2), "i": ("%M", 2), "s": ("%S", 2)}
+
+
+def str_to_date(value: str, pattern: str, slow: str) -> str:
+    """Translate STR_TO_DATE() with a literal, all-numeric format that includes year, month and day."""
+    codes = re.findall(r"%(.)", pattern)
+    separators = re.sub(r"%.", "", pattern)
+    is_numeric = set(codes) <= _DIGITS.keys() and len(set(codes)) == len(codes) and {"Y", "m", "d"} <= set(codes)
+    if not is_numeric or not re.fullmatch(r"[-/:. T]*", separators) or not may_repeat(value):
+        return slow
+    syntax = re.sub(r"%(.)", lambda code: f"[0-9]{{{_DIGITS[code[1]][1]}}}", pattern.replace(".", "[.]"))
+    duckdb_format = re.sub(r"%(.)", lambda code: _DIGITS[code[1]][0], pattern)
+    parsed = f"try_strptime({value}, '{duckdb_format}')"
+    is_valid = f"regexp_full_match({value}, '{syntax}') AND year({parsed}) > 0"
+    return f"COALESCE(CASE WHEN {is_valid} THEN {parsed} END, {slow})"
+
+
+def week(timestamp: str, mode: int, slow: str) -> str:
+    """Translate WEEK() for the modes that count from the start of the year, and for ISO 8601."""
+    if mode == 3:
+        return f"weekofyear({timestamp})"
+    if mode not in (0, 1, 4, 5) or not may_repeat(timestamp):
+        return slow
+    # Days since the week began.
+    weekday = f"(isodow({timestamp}) - 1)" if mode & 1 else f"dayofweek({timestamp})"
+    # Week 1 is the first week that starts in the year, or the first with four days in it.
+    return f"((dayofyear({timestamp}) + {9 if mode in (1, 4) else 6} - {weekday}) // 7)"
+
+
+def yearweek(timestamp: str, mode: int, slow: str) -> str:
+    last = f"make_date(year({timestamp}) - 1, 12, 31)"
+    if mode not in (0, 1, 2, 3) or not may_repeat(last):
+        return slow
+    if mode & 1:
+        return f"(isoyear({timestamp}) * 100 + weekofyear({timestamp}))"
+    # Days before the first week belong to the last one of the year before.
+    number = week(timestamp, 0, slow)
+    before = f"(year({timestamp}) - 1) * 100 + {week(last, 0, slow)}"
+    fast = f"CASE WHEN {number} > 0 THEN year({timestamp}) * 100 + {number}"
+    return f"{fast} WHEN year({timestamp}) > 1 THEN {before} ELSE {slow} END"
+
+
+_UNITS_US = {"WEEK": 7 * 86_400_000_000, "DAY": 86_400_000_000, "HOUR": 3_600_000_000, "MINUTE": 60_000_000}
+_UNITS_US |= {"SECOND": 1_000_000, "MICROSECOND": 1}
+_MONTHS = {"MONTH": 1, "QUARTER": 3, "YEAR": 12}
+
+
+def timestampdiff(unit: str, first: str, second: str, slow: str) -> str:
+    """Translate TIMESTAMPDIFF(): the number of complete units from `first` to `second`."""
+    if not may_repeat(first, second):
+        return slow
+    if unit in _UNITS_US:
+        return f"((epoch_us({second}) - epoch_us({first})) // {_UNITS_US[unit]})"
+    if unit not in _MONTHS:
+        return slow
+
+    def months(timestamp: str) -> str:
+        return f"(year({timestamp}) * 12 + month({timestamp}))"
+
+    def rest(timestamp: str) -> str:
+        return f"(epoch_us({timestamp}) - epoch_us(date_trunc('month', {timestamp})))"
+
+    between = f"{months(second)} - {months(first)}"
+    early = f"CASE WHEN {second} >= {first} AND {rest(second)} < {rest(first)} THEN 1"
+    late = f"WHEN {second} < {first} AND {rest(second)} > {rest(first)} THEN -1 ELSE 0 END"
+    return f"(({between} - {early} {late}) // {_MONTHS[unit]})"
+
+
+#: The highest power of ten that a DOUBLE represents exactly.
+_EXACT_POWER = 22
+
+
+def round_double(value: str, places: int, *, half: bool, slow: str) -> str:
+    """Translate ROUND() (if `half`) or TRUNCATE() of a DOUBLE with MySQL's arithmetic (my_double_round)."""
+    if not 0 <= places <= _EXACT_POWER or not may_repeat(value):
+        return slow
+    power = f"{10**places}e0"
+    scaled = f"{value} * {power}"
+    rounded = f"round_even({scaled}, 0)" if half else f"trunc({scaled})"
+    return f"CASE WHEN isfinite({scaled}) THEN {rounded} / {power} ELSE {value} END"
+
+
+#: Types of JSON values that DuckDB prints as MySQL does.
+_PLAIN_JSON = "'VARCHAR', 'UBIGINT', 'BIGINT', 'BOOLEAN', 'NULL'"
+_TAG_UNIT = " || ".join(f"chr({ord(character)})" for character in TAG_UNIT)
+_MEMBER = re.compile(r"\$(\.[A-Za-z_][A-Za-z0-9_]*)+")
+
+
+def json_member(document: str, path: object, slow: str) -> str:
+    """Translate JSON_EXTRACT() on a valid document for a literal path of unquoted member names."""
+    if not isinstance(path, str) or not _MEMBER.fullmatch(path) or not may_repeat(document):
+        return slow
+    kind = f"json_type({document}, '{path}')"
+    member = f"CAST(json_extract({document}, '{path}') AS VARCHAR)"
+    # DuckDB would drop a type tag.
+    simple = f"WHEN contains({document}, chr(13)) THEN {slow} "
+    simple += f"WHEN {kind} IN ({_PLAIN_JSON}) AND NOT contains({document}, '\\') THEN {member}"
+    number = f"WHEN {kind} = 'DOUBLE' AND abs(TRY_CAST({member} AS DOUBLE)) BETWEEN 0.001 AND 1e14 THEN {member}"
+    return f"CASE {simple} {number} WHEN {kind} IS NULL THEN NULL ELSE {slow} END"
+
+
+def json_text(document: str) -> str:
+    """Remove the type tags from a document."""
+    return f"replace({document}, {_TAG_UNIT}, '')"
+
+
+def json_group_key(document: str) -> str:
+    """Rewrite each DECIMAL in a document as the equal DOUBLE, so that 10.50 and 10.5 fall into one group."""
+    pattern = r"\r\t\r(-?\d+(?:\.\d+?)?)0*($|[,\]}])"
+    return f"regexp_replace({document}, '{pattern}', '\\1\\2', 'g')"
+
+
+def json_tagged(tag: JsonTag, value: str) -> str:
+    """Put a type tag in front of a JSON number or string."""
+    return f"(repeat({_TAG_UNIT}, {tag.value}) || {value})"
+
+
+def json_length(document: str, slow: str) -> str:
+    """Translate JSON_LENGTH() on a valid document, without a path."""
+    if not may_repeat(document):
+        return slow
+    members = f"WHEN 'OBJECT' THEN len(json_keys({document}))"
+    array = f"WHEN 'ARRAY' THEN json_array_length({document})"
+    return f"CASE json_type({document}) {array} {members} ELSE {slow} END"
+
+
+def json_quote(value: str) -> str:
+    """Translate JSON_QUOTE(). Only strings with quotes, backslashes or control characters need the UDF."""
+    simple = f"""CASE WHEN regexp_matches({value}, '["\\\\[:cntrl:]]') THEN my_json_quote({value})"""
+    return f"{simple} ELSE '\"' || {value} || '\"' END"
+
+
+def json_double(value: str) -> str:
+    """Format a DOUBLE for a JSON document: the shortest digits, with a decimal point."""
+    formatted = f"CAST({value} AS VARCHAR)"
+    fast = f"{value} = 0 OR (abs({value}) < 1e15 AND abs({value}) >= 0.0001)"
+    return f"CASE WHEN {fast} THEN {formatted} ELSE my_json_normal({formatted}) END"
+
+
+def json_unquote(value: str) -> str:
+    """Translate JSON_UNQUOTE(). Only quoted strings with escapes need the UDF."""
+    inner = "substr(json_, 2, length(json_) - 2)"
+    quoted = f"suffix(json_, '\"') AND length(json_) > 1 AND NOT contains(json_, '\\') AND NOT contains({inner}, '\"')"
+    simple = f"CASE WHEN NOT prefix(json_, '\"') THEN json_ WHEN {quoted} THEN {inner}"
+    return f"list_transform([{value}], lambda json_: {simple} ELSE my_json_unquote(json_) END)[1]"

@@ -1,0 +1,209 @@
+"""Collects the instructions, registers and constants of one program."""
+
+from __future__ import annotations
+
+import json
+import zoneinfo
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import tzinfo
+from functools import cache, partial
+from importlib import resources
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from aurora_mysql.core import _native
+from aurora_mysql.engine.ordering import load_collation
+from aurora_mysql.sql.bound_tree.tree import PythonFunction
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
+from aurora_mysql.sql.parse.fingerprint import literal_key
+from aurora_mysql.sql.result import Value
+
+#: A part of a program, in the form that becomes JSON.
+Data = Any
+Register = int
+Label = int
+Buffer = int
+
+#: This bounds the time of compiling, also where subqueries are repeated within each other.
+MAX_INSTRUCTIONS = 20_000
+RESULT: Buffer = 0
+_BYTES_PER_CHAR = 4
+
+
+class Assembler:
+    """The first registers hold the `parameter_count` literals of the statement."""
+
+    def __init__(self, parameter_count: int, zone: tzinfo) -> None:
+        self._zone, self._register_count = zone, parameter_count
+        #: Instructions, and the labels between them. Those of the prologue run first, and label 0 starts them.
+        self._body: list[Data] = []
+        self._prologue: list[Data] = [0]
+        self._code = self._body
+        self._labels, self._cursors, self._buffers = count(1), count(), count(RESULT + 1)
+        self._constants: dict[Any, tuple[Register, Value]] = {}
+        self._collations: dict[str, int] = {}
+        self._calls: list[Requested] = []
+        self._tables: dict[int, TableUse] = {}
+        self.needs_python = self.is_locking = False
+        self.found_rows: Register | None = None
+
+    def emit(self, name: str, *operands: Data) -> None:
+        if len(self._code) > MAX_INSTRUCTIONS:
+            raise NeedsDuckDB
+        self._code.append({name: operands if len(operands) > 1 else operands[0]} if operands else name)
+
+    def compute(self, name: str, *operands: Data) -> Register:
+        """Emit an instruction whose result goes to a new register, and return that register."""
+        result = self.allocate()
+        self.emit(name, result, *operands)
+        return result
+
+    def allocate(self, number: int = 1) -> Register:
+        """Reserve consecutive registers, and return the first."""
+        self._register_count += number
+        return self._register_count - number
+
+    def allocate_list(self, number: int) -> list[Register]:
+        return list(range(self.allocate(number), self._register_count))
+
+    def make_label(self) -> Label:
+        return next(self._labels)
+
+    def place(self, label: Label) -> Label:
+        self._code.append(label)
+        return label
+
+    @contextmanager
+    def skippable(self) -> Iterator[Label]:
+        """Provide a label that is placed after the block's instructions."""
+        end = self.make_label()
+        yield end
+        self.place(end)
+
+    @contextmanager
+    def once(self) -> Iterator[None]:
+        """Run the block's instructions only the first time."""
+        with self.skippable() as end:
+            self.emit("Once", self.allocate(), end)
+            yield
+
+    @contextmanager
+    def in_prologue(self) -> Iterator[None]:
+        """Run the block's instructions first. Those of a nested block precede those of the enclosing one."""
+        outer, self._code = self._code, []
+        try:
+            yield
+            self._prologue += self._code
+        finally:
+            self._code = outer
+
+    @property
+    def length(self) -> int:
+        return len(self._code)
+
+    def truncate(self, length: int) -> None:
+        """Remove the instructions that were emitted since the code had this `length`."""
+        del self._code[length:]
+
+    def make_cursor(self) -> int:
+        return next(self._cursors)
+
+    def make_buffer(self) -> Buffer:
+        """Return a new buffer, which is empty whenever execution passes this point."""
+        buffer = next(self._buffers)
+        self.emit("Clear", buffer)
+        return buffer
+
+    @contextmanager
+    def scan(self, buffer: Buffer, registers: list[Register]) -> Iterator[Label]:
+        """Run the block for each row of a buffer. The provided label continues with the next row."""
+        cursor = self.make_cursor()
+        self.emit("Scan", cursor, buffer)
+        with self.skippable() as end:
+            start = self.place(self.make_label())
+            self.emit("NextBuffered", cursor, registers, end)
+            yield start
+            self.emit("Jump", start)
+
+    def add_constant(self, value: Value) -> Register:
+        key = literal_key(value)
+        if key not in self._constants:
+            self._constants[key] = self.allocate(), value
+        return self._constants[key][0]
+
+    def make_variable(self, value: Value) -> Register:
+        """Return a new register, which gets `value` whenever execution passes this point."""
+        return self.compute("Copy", self.add_constant(value))
+
+    def add_collation(self, name: str) -> int:
+        return self._collations.setdefault(name, len(self._collations))
+
+    def add_call(self, target: Requested) -> int:
+        self._calls.append(target)
+        return len(self._calls) - 1
+
+    def use_table(self, use: TableUse) -> None:
+        earlier = self._tables.get(use.table.id, use)
+        self._tables[use.table.id] = TableUse(
+            use.table,
+            earlier.is_scanned or use.is_scanned,
+            earlier.is_fetched and use.is_fetched,
+            earlier.has_terms or use.has_terms,
+        )
+
+    def finish(self) -> RowProgram:
+        instructions, labels = list[Data](), [0] * self.make_label()
+        for item in (*self._prologue, *self._body, "Halt"):
+            if item.__class__ is int:
+                labels[item] = len(instructions)
+            else:
+                instructions.append(item)
+        code = {
+            "instructions": instructions,
+            "labels": labels,
+            "register_count": self._register_count,
+            "cursor_count": next(self._cursors),
+            "buffer_count": next(self._buffers),
+            "constants": [register for register, _ in self._constants.values()],
+            "tables": list(self._tables),
+            "is_locking": self.is_locking,
+            "found_rows": self.found_rows,
+        }
+        text, constants = json.dumps(code, check_circular=False), tuple(value for _, value in self._constants.values())
+        try:
+            native = _native.Program(
+                text,
+                constants,
+                list(map(load_collation, self._collations)),
+                describe_zone(self._zone),
+                list(map(_bind_if_pure, self._calls)),
+            )
+        except ValueError as error:
+            if "\\ud" not in text:
+                raise
+            raise NeedsDuckDB from error  # a separator with bytes that are not UTF-8
+        size_bytes = _BYTES_PER_CHAR * len(text) + sum(len(one) for one in constants if isinstance(one, str | bytes))
+        return RowProgram(native, tuple(self._tables.values()), tuple(self._calls), self.needs_python, size_bytes)
+
+
+def describe_zone(zone: tzinfo) -> bytes | int:
+    """Return the file of a named time zone, or a fixed offset in seconds."""
+    if isinstance(zone, zoneinfo.ZoneInfo):
+        return _read_zone_file(zone.key)
+    offset = zone.utcoffset(None)
+    return 0 if offset is None else int(offset.total_seconds())
+
+
+@cache
+def _read_zone_file(name: str) -> bytes:
+    """Read the file from where `zoneinfo` has found it."""
+    for path in (Path(directory, name) for directory in zoneinfo.TZPATH):
+        if path.is_file():
+            return path.read_bytes()
+    return resources.files("tzdata.zoneinfo").joinpath(name).read_bytes()
+
+
+def _bind_if_pure(target: Requested) -> Callable[..., Any] | None:
+    return partial(target.call, None) if isinstance(target, PythonFunction) and target.is_pure else None

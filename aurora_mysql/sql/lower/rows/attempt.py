@@ -1,0 +1,119 @@
+"""Steps through one execution of a row program, and answers its requests for functions."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from aurora_mysql.core._native import Execution, StoreError
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.rowstore.lookup import TableView
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.rows.program import Requested, RowProgram
+from aurora_mysql.sql.result import Value
+
+#: What a request counts towards the executor's limit of 400,000 units of work. One that may wait queries DuckDB.
+CALL_WORK, WAITING_WORK = 200, 20_000
+#: A function of a longer string runs in a thread.
+_MAX_INLINE_CHARS = 4096
+#: Longer results of functions are left to Python, which compares them with max_allowed_packet.
+_MAX_STRING_BYTES = 1 << 20
+#: Stands for the request of a long execution to let other sessions run.
+_PAUSE = PythonFunction(lambda _: None, may_wait=True)
+_REASONS = {"many_rows": DuckDbReason.MANY_ROWS, "not_in_row_store": DuckDbReason.NOT_IN_ROW_STORE}
+
+
+class Found(NamedTuple):
+    """The rows of a query, and the value of FOUND_ROWS()."""
+
+    rows: list[Row]
+    total: int
+
+
+def compute_now(program: RowProgram, inputs: Row, run: Run) -> Value:
+    """Return the value of a program without tables. Raises RestartInDuckDB if that needs a wait, and MySQLError."""
+    return Attempt(program, run, inputs, has_own_clock=False).finish_now().rows[0][0]
+
+
+def _is_slow(function: PythonFunction, arguments: Row) -> bool:
+    return function.is_slow or any([isinstance(one, str | bytes) and len(one) > _MAX_INLINE_CHARS for one in arguments])
+
+
+def get_max_string_bytes(ctx: SessionContext) -> int:
+    return int(min(ctx.variables.get("max_allowed_packet") or _MAX_STRING_BYTES, _MAX_STRING_BYTES))
+
+
+class Attempt:
+    """One execution. A table without a read view is read at `lsn`, so that a pause doesn't mix two states.
+
+    Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
+    """
+
+    __slots__ = ("_program", "_views", "declined", "execution", "found", "reason", "run")
+
+    found: Found
+
+    def __init__(
+        self,
+        program: RowProgram,
+        run: Run,
+        inputs: Row,
+        views: Sequence[TableView | None] = (),
+        lsn: int = NEWEST,
+        *,
+        has_own_clock: bool = True,
+    ) -> None:
+        self._program, self.run, self._views, self.reason = program, run, views, DuckDbReason.VALUE
+        #: The core's reason for ending the execution early.
+        self.declined = ""
+        tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
+        uses_real_time = has_own_clock and not run.ctx.variables.get("timestamp")
+        is_reader = run.tx is not None and not run.tx.engine.is_writer
+        self.execution = Execution(
+            program.native, inputs, tables, uses_real_time, get_max_string_bytes(run.ctx), is_reader
+        )
+
+    def finish_now(self) -> Found:
+        """Run to the end. Raises RestartInDuckDB, also if a request needs a wait."""
+        while (request := self.step()) is not None:
+            target, arguments = request
+            if not isinstance(target, PythonFunction) or target.may_wait or _is_slow(target, arguments):
+                raise RestartInDuckDB
+            self.answer(target.call(self.run, *arguments), CALL_WORK)
+        return self.found
+
+    async def call(self, function: PythonFunction, arguments: Row) -> None:
+        """Answer the request for a function."""
+        if function is _PAUSE:
+            await TimeSlice(self.run.ctx).yield_now()
+        elif function.may_wait:
+            self.answer(await function.call(self.run, *arguments), WAITING_WORK)
+        elif _is_slow(function, arguments):
+            self.answer(await asyncio.to_thread(function.call, self.run, *arguments), WAITING_WORK)
+        else:
+            self.answer(function.call(self.run, *arguments), CALL_WORK)
+
+    def step(self) -> tuple[Requested, Row] | None:
+        """Continue. Return the next request, or None once the rows are `found`. Raises RestartInDuckDB."""
+        tx = self.run.tx
+        try:
+            outcome = self.execution.step(None if tx is None else tx.handle)
+        except StoreError as error:
+            next(filter(None, self._views)).stored.report_failure(error)
+            outcome = "not_in_row_store"
+        if isinstance(outcome, tuple):
+            return _PAUSE if outcome[0] is None else self._program.calls[outcome[0]], outcome[1]
+        if isinstance(outcome, str):
+            self.declined, self.reason = outcome, _REASONS.get(outcome, DuckDbReason.VALUE)
+            raise RestartInDuckDB
+        self.found = Found(outcome, self.execution.found_rows)
+        return None
+
+    def answer(self, result: Any, work: int) -> None:
+        """Pass on a function's value, or its list of rows."""
+        self.execution.answer(result if result.__class__ is list else [(result,)], work)

@@ -1,0 +1,264 @@
+"""Compiles one SELECT as a chain of stages. Each stage passes its rows to the next one in the same registers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import Groups, Select
+from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm, WindowCall
+from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
+from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
+from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
+from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order
+from aurora_mysql.sql.plan.joins import covers
+
+#: Emits the instructions that run a body for each of some rows.
+Stage = Callable[[Body], None]
+
+
+class BlockCompiler:
+    """Compiles one block, whose consumer takes at most `wanted` rows."""
+
+    def __init__(self, compiler: ExpressionCompiler, select: Select, wanted: int | None) -> None:
+        self._compiler, self._code, self._select = compiler, compiler.code, select
+        self._plan = compiler.planner.plan(select)
+        self._loops = LoopCompiler(compiler, self._plan, select.list_later_expressions())
+        #: The registers that a stage must keep if it buffers its rows.
+        self._live = list(self._loops.live)
+        self._wanted = None if wanted is None else self._code.add_constant(wanted)
+
+    def emit(self, consume: Consumer, *, counts_found_rows: bool = False) -> None:
+        """Emit the block. With `counts_found_rows`, it sets the value of FOUND_ROWS()."""
+        select, code = self._select, self._code
+        counter = code.make_variable(0) if select.limit or select.offset else None
+        if counts_found_rows and (select.offset or select.counts_all_rows):
+            code.found_rows = counter
+        first = None if select.offset is None else self._compiler.compile(select.offset)
+        last = None if select.limit is None else self._compiler.compile(select.limit)
+        if first is not None and last is not None:
+            last = self._add_counts(first, last)
+        stops = last is not None and not select.counts_all_rows
+        self._wanted = last if stops else None if select.offset or select.counts_all_rows else self._wanted
+
+        def emit_row() -> None:
+            with code.skippable() as next_row:
+                if counter is not None:
+                    code.emit("Increment", counter, 1)
+                    self._jump_if(counter, "<=", first, next_row)
+                    self._jump_if(counter, ">", None if stops else last, next_row)
+                consume(self._compile_items)
+            self._jump_if(counter, ">=", last if stops else None, end)
+
+        with code.skippable() as end:
+            self._jump_if(counter, ">=", last if stops else None, end)
+            self._build_stages()(emit_row)
+
+    def _compile_items(self) -> list[Register]:
+        if self._is_stateful(self._select.items):
+            self._remember(self._select.items)  # a subquery may name an earlier item
+        return self._compiler.compile_all(self._select.items)
+
+    def _is_stateful(self, exprs: Sequence[Expr]) -> bool:
+        return STATE in self._compiler.planner.dependencies.find_all(exprs)
+
+    def _add_counts(self, offset: Register, limit: Register) -> Register:
+        """Add two row counts. Clients write 18446744073709551615 for all rows, so both are clamped first."""
+        counts = [self._code.compute("Call", {"convert": "int"}, [one], None) for one in (offset, limit)]
+        return self._code.compute("Call", {"arithmetic": {"add": "unsigned"}}, counts, None)
+
+    def _jump_if(self, left: Register | None, operator: str, right: Register | None, label: Label) -> None:
+        if left is not None and right is not None:
+            self._code.emit("JumpIf", "True", self._code.compute("Compare", operator, left, right), label)
+
+    def _build_stages(self) -> Stage:
+        select, merged = self._select, self._compiler.merged
+        input_order, order = (list(expand_order(terms, merged)) for terms in (select.input_order, select.order))
+        keeps_rows = select.groups is None and not select.windows
+        # The first of several equal rows supplies the sort keys that are not selected.
+        sorts_last = keeps_rows and bool(select.distinct) and not covers(select.distinct, select.order)
+        sorts_last = sorts_last and self._plan.count_sorted([*order, *input_order]) < len(order) + len(input_order)
+        keeps_rows = keeps_rows and not sorts_last
+        # A stable sort by the final order, if it comes first, also serves DISTINCT.
+        first_order = [*order, *input_order] if keeps_rows else input_order
+        sorted_terms = self._plan.count_sorted(first_order)
+        is_sorted = sorted_terms == len(first_order)
+        if keeps_rows and self._plan.count_sorted(input_order) == len(input_order):
+            first_order = order
+        wanted = self._wanted if keeps_rows and (is_sorted or sorted_terms) else None
+        stage: Stage = partial(self._loops.emit, wanted=wanted)
+        if not is_sorted:
+            is_cut = wanted is not None and not select.having and not select.distinct
+            stage = partial(self._sort, stage, first_order, sorted_terms if is_cut else 0)
+        if select.groups is not None:
+            stage = partial(self._group, stage, select.groups)
+        if select.having:
+            stage = partial(self._filter, stage)
+        if select.windows:
+            stage = partial(self._add_windows, stage)
+        if sorts_last:
+            return partial(self._sort, partial(self._deduplicate, stage), order, 0)
+        if order and not keeps_rows:
+            stage = partial(self._sort, stage, order, 0)
+        return partial(self._deduplicate, stage) if select.distinct else stage
+
+    def _remember(self, exprs: Sequence[Expr]) -> None:
+        """Evaluate the expressions that could give another value next time, and keep their values with the row."""
+        compiler = self._compiler
+        for expr in exprs:
+            while isinstance(expr, tree.Relabel | tree.Cast) and expr not in compiler.planner.dependencies.replaced:
+                expr = expr.operands[0]
+            if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find(expr):
+                compiler.known[expr] = compiler.compile(expr)
+                self._live.append(compiler.known[expr])
+
+    def _replay(self, buffer: Buffer, registers: list[Register], body: Body) -> None:
+        was_repeated, self._compiler.is_repeated = self._compiler.is_repeated, True
+        with self._code.scan(buffer, registers):
+            body()
+        self._compiler.is_repeated = was_repeated
+
+    def _sort(self, earlier: Stage, terms: Sequence[OrderTerm], sorted_terms: int, body: Body) -> None:
+        """Sort rows. If they come sorted by `sorted_terms` terms, the input ends with the run that completes LIMIT."""
+        code, buffer = self._code, self._code.make_buffer()
+        count = code.make_variable(0) if sorted_terms else None
+        previous = code.allocate_list(sorted_terms)
+
+        def append() -> None:
+            values = [term.value for term in terms]
+            self._remember([*self._select.items, *values] if self._is_stateful(values) else values)
+            keys = self._compiler.compile_all(term.key for term in terms)
+            if count is not None:
+                with code.skippable() as is_needed:
+                    self._jump_if(count, "<", self._wanted, is_needed)
+                    for key, other in zip(keys, previous, strict=False):
+                        code.emit("JumpIf", "False", code.compute("Compare", "<=>", key, other), end)
+                code.emit("Increment", count, 1)
+                for key, other in zip(keys, previous, strict=False):
+                    code.emit("Copy", other, key)
+            code.emit("Append", buffer, [*self._live, *keys])
+
+        with code.skippable() as end:
+            earlier(append)
+        code.emit("Sort", buffer, [(len(self._live) + at, term.descends) for at, term in enumerate(terms)])
+        self._replay(buffer, list(self._live), body)
+
+    def _filter(self, earlier: Stage, body: Body) -> None:
+        def test() -> None:
+            self._remember(self._select.items)
+            with self._code.skippable() as end:
+                self._compiler.jump_unless(self._select.having, end)
+                body()
+
+        earlier(test)
+
+    def _deduplicate(self, earlier: Stage, body: Body) -> None:
+        code, seen = self._code, self._code.make_buffer()
+
+        def test() -> None:
+            self._remember([term.value for term in self._select.distinct])
+            keys = self._compiler.compile_all(term.key for term in self._select.distinct)
+            with code.skippable() as end:
+                code.emit("JumpIf", "True", code.compute("CountKey", seen, keys, 1), end)
+                body()
+
+        earlier(test)
+
+    # -- groups -------------------------------------------------------------------------------------------------------
+
+    def _describe_aggregate(self, aggregate: Aggregate, locate: Callable[[Expr], int]) -> Data:
+        compiler, (value,) = self._compiler, aggregate.operands
+        # AVG has a sum and a count of one value, which must give its warnings once.
+        compiler.known[value] = compiler.compile(value)
+        return {
+            "function": aggregate.function,
+            "value": locate(value),
+            "distinct": list(map(locate, aggregate.distinct)),
+            "order": [(locate(term.key), term.descends) for term in aggregate.order],
+        }
+
+    def _group(self, earlier: Stage, groups: Groups, body: Body) -> None:
+        compiler, code, aggregates = self._compiler, self._code, groups.aggregates
+        if (extremes := compiler.planner.plan_extremes(self._select)) is not None:
+            compiler.known.update(zip(aggregates, compiler.compile_all(extremes), strict=True))
+            self._live += [compiler.known[aggregate] for aggregate in aggregates]
+            body()
+            return
+        buffer, null = code.make_buffer(), code.add_constant(None)
+        # A total of WITH ROLLUP has a flag and a value for each key.
+        totals = code.allocate_list(2 * len(groups.keys) if groups.is_rollup else 0)
+
+        def accumulate() -> None:
+            self._remember([term.value for term in groups.keys])
+            keys = compiler.compile_all(term.key for term in groups.keys)
+            values = compiler.compile_all(term.value for term in groups.keys) if totals else []
+            with compiler.forgetting():
+                described = [self._describe_aggregate(aggregate, compiler.compile) for aggregate in aggregates]
+            for level in range(0 if totals else len(keys), len(keys) + 1):
+                pairs = [(0, value) if at < level else (1, null) for at, value in enumerate(values)]
+                saved = [part for flag, value in pairs for part in (code.add_constant(flag), value)]
+                key = [code.add_constant(level), *keys[:level]] if totals else keys
+                code.emit("Group", buffer, key, [*self._live, *saved], len(aggregates))
+                for number, aggregate in enumerate(described):
+                    code.emit("Accumulate", buffer, number, aggregate)
+
+        earlier(accumulate)
+        if not groups.keys:
+            code.emit("Group", buffer, [], [null] * len(self._live), len(aggregates))
+        code.emit("FinishGroups", buffer, [aggregate.function for aggregate in aggregates])
+        results = code.allocate_list(len(aggregates))
+        compiler.known.update(zip(aggregates, results, strict=True))
+        compiler.columns.update({(self._select.block, at): register for at, register in enumerate(totals)})
+        self._live += [*totals, *results]
+        self._replay(buffer, list(self._live), body)
+
+    # -- windows ------------------------------------------------------------------------------------------------------
+
+    def _add_windows(self, earlier: Stage, body: Body) -> None:
+        compiler, code, windows = self._compiler, self._code, self._select.windows
+        buffer, number = code.make_buffer(), code.make_variable(0)
+        row: list[Register] = []
+        described: list[Data] = []
+
+        def locate(expr: Expr) -> int:
+            row.append(compiler.compile(expr))
+            return len(row) - 1
+
+        def append() -> None:
+            code.emit("Increment", number, 1)
+            row.extend([*self._live, number])
+            with compiler.forgetting():
+                described.extend(self._describe_window(window, locate) for window in windows)
+            code.emit("Append", buffer, row)
+
+        earlier(append)
+        for window in described:
+            code.emit("Window", buffer, window)
+            code.emit("Sort", buffer, [(len(self._live), False)])
+        results = code.allocate_list(len(windows))
+        compiler.known.update(zip(windows, results, strict=True))
+        registers = [*self._live, *[number] * (len(row) - len(self._live)), *results]
+        self._live += results
+        self._replay(buffer, registers, body)
+
+    def _describe_window(self, window: WindowCall, locate: Callable[[Expr], int]) -> Data:
+        def describe_bound(bound: FrameBound) -> Data:
+            return (
+                {"Value": locate(bound)}
+                if isinstance(bound, Expr)
+                else bound
+                if isinstance(bound, str)
+                else {"Rows": bound}
+            )
+
+        operands: Data = list(map(locate, window.operands))
+        if window.aggregate is not None:
+            operands = [self._describe_aggregate(window.aggregate, locate)]
+        return {
+            "partition": list(map(locate, window.partition)),
+            "order": [(locate(term.key), term.descends) for term in window.order],
+            "start": describe_bound(window.frame[0]),
+            "end": describe_bound(window.frame[1]),
+            "function": {window.function: operands if operands[1:] else operands[0]} if operands else window.function,
+        }

@@ -1,0 +1,207 @@
+"""Compiles the programs that take the locks of a statement.
+
+The statement's own program locks what it reads. If DuckDB must compute the result, which it can't do with locks, a
+simpler program takes them first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import tzinfo
+from functools import cached_property
+
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, list_sources
+from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
+from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.queries import QueryCompiler, compile_query
+from aurora_mysql.sql.lower.rows.searches import compile_search
+from aurora_mysql.sql.plan.dependencies import list_parts
+from aurora_mysql.sql.plan.joins import AccessPlanner, Loops
+from aurora_mysql.sql.plan.locks import Lock
+from aurora_mysql.sql.plan.searches import Search
+
+
+@dataclass(eq=False)
+class LockPlan:
+    """The locks of a query. `program` also returns its rows, unless it is None."""
+
+    query: Query
+    locks: dict[TableSource, Lock]
+    parameter_count: int
+    zone: tzinfo
+    program: RowProgram | None = None
+
+    @cached_property
+    def without_values(self) -> RowProgram | None:
+        """The program that reads the same rows as the query, but computes none of its result's values."""
+        if not isinstance(self.query, Select):
+            return None
+        query = replace(self.query, items=())
+        if not _list_tables(query).issuperset(self.locks):
+            query = self.query  # a value has a subquery
+        try:
+            return compile_query(query, AccessPlanner(), self.parameter_count, self.zone, locks=self.locks)
+        except NeedsDuckDB:
+            return None
+
+    @cached_property
+    def ranges(self) -> tuple[RowProgram | None, list[TableSource]]:
+        """The program that locks all rows in the searched ranges, and the tables that must be locked whole instead."""
+        compiler = _RangeCompiler(self)
+        try:
+            compiler.emit([self.query])
+            return compiler.code.finish(), [source for source in self.locks if source not in compiler.searched]
+        except (NeedsDuckDB, RecursionError):
+            return None, list(self.locks)
+
+
+def _list_tables(query: Query) -> set[tree.Source]:
+    pending, seen, tables = list[Expr | Query]([query]), set[Expr | Query](), set[tree.Source]()
+    while pending:
+        if (node := pending.pop()) not in seen:
+            seen.add(node)
+            pending += list_parts(node)
+            tables.update(list_sources(node.sources) if isinstance(node, Select) else ())
+    return tables
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Read:
+    """A search of a table. On the optional side of an outer join, it may also give a row of NULLs."""
+
+    source: TableSource
+    search: Search
+    is_optional: bool
+
+    def list_values(self) -> Iterator[Expr | Query]:
+        for one in (one for searched in self.search.ranges for one in searched.restrictions):
+            yield from one.values if one.query is None else (one.query,)
+
+
+class _RangeCompiler:
+    """Emits the searches of a query without its conditions and limits, which can only make it read fewer rows.
+
+    A search runs in the loop of another one only if it needs that one's columns.
+
+    Attributes:
+        searched: the tables whose ranges the program locks wherever the query reads them.
+    """
+
+    def __init__(self, plan: LockPlan) -> None:
+        self.code = Assembler(plan.parameter_count, plan.zone)
+        self._compiler = QueryCompiler(self.code, AccessPlanner())
+        self._compiler.locks, self._compiler.keeps_order = plan.locks, False
+        self._done: set[TableSource] = set()
+        self._failed: set[TableSource] = set()
+
+    @property
+    def searched(self) -> set[TableSource]:
+        return self._done - self._failed
+
+    def emit(self, steps: Sequence[_Read | Query]) -> None:
+        pending = list(steps)
+        while pending:
+            step = pending.pop(0)
+            if isinstance(step, _Read):
+                self._emit_read(step, self._take_dependents(step, pending))
+            elif isinstance(step, Select):
+                plan = self._compiler.planner.plan(step)
+                self._compiler.merged.update(plan.merged)
+                values = [*plan.loops.list_expressions(), *step.list_later_expressions()]
+                values += [item for select in plan.merged.values() for item in select.list_later_expressions()]
+                filled = {
+                    loop.source.query: loop.query
+                    for _, loop in plan.loops.list_reads()
+                    if isinstance(loop.source, DerivedSource)
+                }
+                queries = [filled.get(query) or query for query in _list_queries(values)]
+                self.emit([*_list_reads(plan.loops, is_optional=False), *queries])
+            else:
+                self.emit(_list_queries(list_parts(step)))
+
+    def _find_inputs(self, step: _Read | Query) -> frozenset[tuple[object, int]]:
+        nodes = step.list_values() if isinstance(step, _Read) else (step,)
+        return self._compiler.planner.dependencies.find_all(nodes, self._compiler.merged)
+
+    def _take_dependents(self, read: _Read, pending: list[_Read | Query]) -> list[_Read | Query]:
+        """Remove the steps that need the columns of `read`, with the earlier searches that they need too."""
+        sources, dependents = {read.source}, list[_Read | Query]()
+        for step in pending:
+            if any(source in sources for source, _ in self._find_inputs(step)):
+                dependents.append(step)
+                sources |= {step.source} if isinstance(step, _Read) else set()
+        for step in reversed(pending):
+            needed = {source for other in dependents for source, _ in self._find_inputs(other)}
+            if isinstance(step, _Read) and step.source in needed and step not in dependents:
+                dependents.append(step)
+        taken = [step for step in pending if step in dependents]
+        pending[:] = [step for step in pending if step not in dependents]
+        return taken
+
+    def _emit_read(self, read: _Read, dependents: Sequence[_Read | Query]) -> None:
+        code, compiler, source = self.code, self._compiler, read.source
+        width = max([0, *(at + 1 for step in dependents for owner, at in self._find_inputs(step) if owner is source)])
+        if not width and (compiler.locks or {})[source].mode is None:
+            self._done.add(source)
+            return
+        search = self._try_compile(read, width) if width or read.search.is_restricted else None
+        (self._failed if search is None else self._done).add(source)
+        if search is None:
+            self.emit(dependents)
+            return
+        cursor, registers, is_padded = code.make_cursor(), code.allocate_list(width), code.make_variable(0)
+        columns, compiler.columns = (
+            compiler.columns,
+            compiler.columns | {(source, at): one for at, one in enumerate(registers)},
+        )
+        code.emit("Seek", cursor, search)
+        with code.skippable() as end:
+            start, body = code.place(code.make_label()), code.make_label()
+            code.emit("NextRow", cursor, registers[0] if registers else 0, width, end)
+            code.place(body)
+            self.emit(dependents)
+            code.emit("Jump", start)
+        if read.is_optional and width:
+            with code.skippable() as end:
+                code.emit("JumpIf", "True", is_padded, end)
+                for register in registers:
+                    code.emit("Copy", register, code.add_constant(None))
+                code.emit("Copy", is_padded, code.add_constant(1))
+                code.emit("Jump", body)
+        compiler.columns = columns
+
+    def _try_compile(self, read: _Read, width: int) -> object:
+        """Return the operand of `Seek`, or None if the program can't compute the searched values."""
+        compiler = self._compiler
+        saved, length = (compiler.columns, compiler.known, compiler.merged, compiler.is_repeated), self.code.length
+        try:
+            return compile_search(compiler, read.source, read.search, None, width)
+        except NeedsDuckDB:
+            compiler.columns, compiler.known, compiler.merged, compiler.is_repeated = saved
+            self.code.truncate(length)
+            return None
+
+
+def _list_reads(loops: Loops, *, is_optional: bool) -> Iterator[_Read]:
+    for loop in loops.loops:
+        if loop.optional is not None:
+            yield from _list_reads(loop.optional, is_optional=True)
+        elif isinstance(loop.source, TableSource) and loop.search is not None:
+            yield _Read(loop.source, loop.search, is_optional)
+
+
+def _list_queries(nodes: Iterable[Expr | Query]) -> list[Query]:
+    """Return the outermost queries in some nodes."""
+    pending, seen, queries = list(nodes)[::-1], set[Expr | Query](), list[Query]()
+    while pending:
+        if (node := pending.pop()) in seen:
+            continue
+        seen.add(node)
+        if isinstance(node, Query):
+            queries.append(node)
+        else:
+            pending += reversed(list(list_parts(node)))
+    return queries

@@ -1,0 +1,147 @@
+"""Compiles the nested loops that the access planner has chosen for a block."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
+from functools import partial
+
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, SuppliedSource
+from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Expr, Query, Source, TableSource
+from aurora_mysql.sql.lower.rows.assembler import Buffer, Register
+from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.lower.rows.searches import compile_search
+from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE
+from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
+
+#: Emits the instructions for one row. They end by falling through.
+Body = Callable[[], None]
+
+
+class LoopCompiler:
+    """Gives the columns of a block's tables their registers. `later` are the expressions that follow the loops.
+
+    Attributes:
+        live: the registers of the columns that `later` reads.
+    """
+
+    def __init__(self, compiler: ExpressionCompiler, plan: BlockPlan, later: Iterable[Expr]) -> None:
+        self._compiler, self._code, self._plan = compiler, compiler.code, plan
+        compiler.merged.update(plan.merged)
+        kept = compiler.planner.dependencies.find_all(later, compiler.merged)
+        used = kept | compiler.planner.dependencies.find_all(plan.loops.list_expressions(), compiler.merged)
+        self._registers: dict[Source, list[Register]] = {}
+        self._filled: dict[Source, Buffer] = {}
+        for source, _ in plan.loops.list_reads():
+            if isinstance(source, CurrentRow):
+                continue
+            if type(source) is Source:
+                raise NeedsDuckDB
+            positions: Sequence[int] = range(1 + max((at for owner, at in used if owner is source), default=-1))
+            if isinstance(source, DerivedSource | SuppliedSource):
+                positions = [ROW_NUMBER, *range(max(source.width, len(positions)))]
+            self._registers[source] = self._code.allocate_list(len(positions))
+            compiler.columns.update(zip(((source, at) for at in positions), self._registers[source], strict=True))
+        self.live = sorted(compiler.columns[one] for one in kept if one[0] in self._registers)
+
+    def emit(self, body: Body, wanted: Register | None = None) -> None:
+        """Emit the loops, which the body probably leaves after `wanted` rows."""
+        for source, loop in self._plan.loops.list_reads():
+            if isinstance(source, DerivedSource) and self._must_fill_first(source):
+                self._filled[source] = self._fill(source, loop.query)
+        self._emit_nest(self._plan.loops, body, wanted)
+
+    def _must_fill_first(self, source: DerivedSource) -> bool:
+        """Return True for a table with RAND() or the like, in which every row of the outer loops must find the same."""
+        inputs = self._compiler.planner.dependencies.find_all([source.query], self._compiler.merged)
+        if VOLATILE not in inputs or STATE in inputs:
+            return False
+        if len(source.readers) > 1:
+            raise NeedsDuckDB  # each reader would compute its own copy of the CTE
+        return not any(owner in self._registers for owner, _ in inputs)
+
+    def _emit_nest(self, nest: Loops, body: Body, wanted: Register | None) -> None:
+        with self._code.skippable() as end:
+            self._compiler.jump_unless(nest.filters, end)
+            self._emit_loops(nest.loops, body, wanted)
+
+    def _emit_loops(self, loops: Sequence[Loop], body: Body, wanted: Register | None) -> None:
+        if not loops:
+            body()
+            return
+        loop, compiler, code = loops[0], self._compiler, self._code
+        cursor = None if loop.search is None else code.make_cursor()
+
+        def emit_rest() -> None:
+            was_repeated = compiler.is_repeated
+            compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
+            with code.skippable() as end:
+                compiler.jump_unless(loop.filters, end)
+                if cursor is not None and compiler.locks is not None:
+                    code.emit("LockMatch", cursor, end)
+                self._emit_loops(loops[1:], body, wanted)
+            compiler.is_repeated = was_repeated
+
+        if loop.optional is not None:
+            self._emit_optional(loop.optional, emit_rest, wanted)
+        elif isinstance(loop.source, CurrentRow):
+            emit_rest()
+        elif isinstance(loop.source, TableSource) and loop.search is not None:
+            registers = self._registers[loop.source]
+            code.emit("Seek", cursor, compile_search(compiler, loop.source, loop.search, wanted, len(registers)))
+            with code.skippable() as end:
+                start = code.place(code.make_label())
+                code.emit("NextRow", cursor, registers[0] if registers else 0, len(registers), end)
+                emit_rest()
+                code.emit("Jump", start)
+        elif isinstance(loop.source, DerivedSource | SuppliedSource):
+            number, *registers = self._registers[loop.source]
+            code.emit("Copy", number, code.add_constant(0))
+            start, earlier = code.place(code.make_label()), code.compute("Copy", number)
+            rows = self._filled[loop.source] if loop.source in self._filled else self._fill(loop.source, loop.query)
+            with code.scan(rows, registers):
+                code.emit("Increment", number, 1)
+                emit_rest()
+            if isinstance(loop.source, SuppliedSource) and loop.source.is_batched:
+                code.emit("JumpIf", "True", code.compute("Compare", ">", number, earlier), start)
+        else:
+            raise NeedsDuckDB
+
+    def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
+        compiler, code = self._compiler, self._code
+        if isinstance(source, DerivedSource):
+            inputs = compiler.planner.dependencies.find(source.query)
+            # A CTE is computed once, even with RAND().
+            may_change = bool(inputs - {VOLATILE} if source.readers else inputs)
+        else:
+            may_change = bool(source.arguments or source.is_stateful or source.is_batched)
+        with nullcontext() if may_change else code.once():
+            buffer = code.make_buffer()
+            if isinstance(source, DerivedSource):
+                compiler.emit_query(
+                    query or source.query, lambda compile_row: code.emit("Append", buffer, compile_row())
+                )
+            else:
+                code.needs_python = True
+                code.emit("Load", buffer, code.add_call(source.load), compiler.compile_all(source.arguments))
+        return buffer
+
+    def _emit_optional(self, nest: Loops, body: Body, wanted: Register | None) -> None:
+        """Emit the optional side of an outer join. Without a match, its row of NULLs jumps into the same body."""
+        code, body_start = self._code, self._code.make_label()
+        has_row, is_padded = code.make_variable(0), code.make_variable(0)
+
+        def emit_match(end: int) -> None:
+            code.emit("Copy", has_row, code.add_constant(1))
+            code.place(body_start)
+            body()
+            code.emit("JumpIf", "True", is_padded, end)
+
+        with code.skippable() as end:
+            self._emit_nest(nest, partial(emit_match, end), wanted)
+            code.emit("JumpIf", "True", has_row, end)
+            for register in (one for source, _ in nest.list_reads() for one in self._registers.get(source, ())):
+                code.emit("Copy", register, code.add_constant(None))
+            code.emit("Copy", is_padded, code.add_constant(1))
+            code.emit("Jump", body_start)

@@ -1,0 +1,140 @@
+"""Compiles queries: blocks, set operations and recursive CTEs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import tzinfo
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, Select, SetOperation
+from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run
+from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler, Buffer, Register
+from aurora_mysql.sql.lower.rows.blocks import BlockCompiler
+from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.plan.dependencies import Input
+from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.plan.locks import Lock
+
+#: See `ExpressionCompiler.fallbacks`.
+Fallbacks = Mapping[Expr, tree.PythonCall]
+_Row = Callable[[], list[Register]]
+
+
+class QueryCompiler(ExpressionCompiler):
+    def emit_query(self, query: Query, consume: Consumer, *, wanted: int | None = None, is_top: bool = False) -> None:
+        # A query can be compiled again while its earlier registers are in use, as a CTE with two readers is.
+        outer = self.columns, self.known, self.merged
+        self.columns, self.known, self.merged = dict(self.columns), dict(self.known), dict(self.merged)
+        if isinstance(query, Select):
+            BlockCompiler(self, query, wanted).emit(consume, counts_found_rows=is_top)
+        elif isinstance(query, SetOperation):
+            self._emit_set_operation(query, consume)
+        elif isinstance(query, Recursion):
+            self._emit_recursion(query, consume)
+        else:
+            raise NeedsDuckDB
+        self.columns, self.known, self.merged = outer
+
+    def _count(
+        self, buffer: Buffer, source: CurrentRow, keys: Sequence[Expr], row: list[Register], step: int
+    ) -> Register:
+        """Return how often `buffer` has counted the key of a row, and add `step` to that."""
+        self.columns.update({(source, at): register for at, register in enumerate(row)})
+        return self.code.compute("CountKey", buffer, self.compile_all(keys), step)
+
+    def _emit_set_operation(self, query: SetOperation, consume: Consumer) -> None:
+        code, is_union = self.code, query.operator == "union"
+        result, others = code.make_buffer(), code.make_buffer()
+
+        def count_other(compile_row: _Row) -> None:
+            self._count(others, query.row, query.keys, compile_row(), 1)
+
+        def add(compile_row: _Row) -> None:
+            row = compile_row()
+            with code.skippable() as end:
+                if query.is_distinct:
+                    code.emit("JumpIf", "True", self._count(result, query.row, query.keys, row, 1), end)
+                if not is_union:
+                    matches = self._count(others, query.row, query.keys, row, -1)
+                    code.emit("JumpIf", "True" if query.operator == "except" else "False", matches, end)
+                code.emit("Append", result, row)
+
+        for branch in () if is_union else query.branches[1:]:
+            self.emit_query(branch, count_other)
+        for branch in query.branches if is_union else query.branches[:1]:
+            self.emit_query(branch, add)
+        registers = code.allocate_list(query.row.width)
+        with code.scan(result, registers):
+            consume(lambda: registers)
+
+    def _emit_recursion(self, query: Recursion, consume: Consumer) -> None:
+        code, queue = self.code, self.code.make_buffer()
+        depth, max_depth = code.make_variable(0), query.max_depth
+
+        def refuse_depth(_: Run) -> None:
+            raise mysql_error(3636, max_depth + 1)
+
+        def add(compile_row: _Row) -> None:
+            row = compile_row()
+            with code.skippable() as end:
+                if query.keys:
+                    code.emit("JumpIf", "True", self._count(queue, query.new_row, query.keys, row, 1), end)
+                code.emit("Append", queue, [*row, depth])
+                is_too_deep = code.compute("Compare", ">=", depth, code.add_constant(max(max_depth, 1)))
+                code.emit("JumpIf", "NotTrue", is_too_deep, end)
+                self.request(PythonFunction(refuse_depth))
+
+        self.emit_query(query.seed, add)
+        registers = code.allocate_list(query.row.width)
+        self.columns.update({(query.row, at): register for at, register in enumerate(registers)})
+        with code.scan(queue, [*registers, depth]):
+            consume(lambda: registers)
+            code.emit("Increment", depth, 1)
+            for step in query.steps:
+                self.emit_query(step, add)
+
+
+def compile_query(
+    query: Query,
+    planner: AccessPlanner,
+    parameter_count: int,
+    zone: tzinfo,
+    fallbacks: Fallbacks | None = None,
+    *,
+    locks: Mapping[tree.TableSource, Lock] | None = None,
+    has_packed_lists: bool = False,
+) -> RowProgram:
+    """Return the program of a statement's query. Raises NeedsDuckDB."""
+    code = Assembler(parameter_count, zone)
+    compiler = QueryCompiler(code, planner)
+    compiler.fallbacks, compiler.locks, compiler.has_packed_lists = fallbacks or {}, locks, has_packed_lists
+    try:
+        compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
+    except RecursionError:
+        raise NeedsDuckDB from None
+    items = query.items if isinstance(query, Select) else ()
+    return replace(code.finish(), text_results=frozenset(at for at, e in enumerate(items) if e.type.kind == "string"))
+
+
+def compile_function(
+    value: Expr,
+    literals: Sequence[int],
+    columns: Sequence[Input],
+    planner: AccessPlanner,
+    zone: tzinfo,
+    fallbacks: Fallbacks | None = None,
+) -> RowProgram:
+    """Return a program that computes `value` from some literals and columns, in this order. Raises NeedsDuckDB."""
+    code = Assembler(len(literals) + len(columns), zone)
+    compiler = QueryCompiler(code, planner)
+    compiler.fallbacks = fallbacks or {}
+    compiler.parameters = {index: register for register, index in enumerate(literals)}
+    compiler.columns = {column: register for register, column in enumerate(columns, len(literals))}
+    try:
+        code.emit("Append", RESULT, [compiler.compile(value)])
+    except RecursionError:
+        raise NeedsDuckDB from None
+    return code.finish()

@@ -1,0 +1,125 @@
+"""Compiles the search of a table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from aurora_mysql.catalog.duckdb_schema import needs_collation_key
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.lower.rows.assembler import Assembler, Data, Register
+from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.program import SuppliedSearch, TableUse
+from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes
+from aurora_mysql.sql.plan.locks import Lock
+from aurora_mysql.sql.plan.restrictions import Restriction
+from aurora_mysql.sql.plan.searches import InvertedScan, Range, Search
+
+
+def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, is_sorted: bool) -> Data:
+    """Describe columns of a key, which has the sort keys of strings if it `is_sorted`, or else their equality keys."""
+    kinds, parts = describe_indexes(table).layout.kinds, []
+    for position in positions:
+        name = table.columns[position].type.collation
+        collation = code.add_collation(name) if name and needs_collation_key(table.columns[position]) else None
+        is_part_sorted = is_sorted and collation is not None
+        parts.append(
+            {"position": position, "kind": kinds[position], "collation": collation, "is_sorted": is_part_sorted}
+        )
+    return parts
+
+
+def describe_index(code: Assembler, table: Table, number: int, positions: tuple[int, ...], *, is_sorted: bool) -> Data:
+    """Describe the leading columns of a stored index."""
+    return {
+        "table": table.id,
+        "number": number,
+        "parts": describe_parts(code, table, positions, is_sorted=is_sorted),
+        "is_whole_key": number == 0 and positions == table.key_positions,
+    }
+
+
+def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> Data:
+    code = compiler.code
+    if restriction.list_index is not None:
+        return {"Buffer": compiler.load_list(restriction.list_index)}
+    if restriction.query is not None:
+        buffer = code.make_buffer()
+        compiler.emit_query(restriction.query, lambda compile_row: code.emit("Append", buffer, compile_row()))
+        return {"Buffer": buffer}
+    values = compiler.compile_all(restriction.values)
+    return {"NullSafe": values[0]} if restriction.role == "null_safe" else {"Values": values}
+
+
+def _compile_range(compiler: ExpressionCompiler, searched: Range) -> Data:
+    bounds = {"low": searched.low, "high": searched.high}
+    return {
+        "prefix": [_compile_choices(compiler, one) for one in searched.prefix],
+        **{name: [compiler.compile(one.values[0]), one.is_included] for name, one in bounds.items() if one},
+        "starts_with": searched.starts_with and compiler.compile(searched.starts_with.values[0]),
+    }
+
+
+def _compile_scan(compiler: ExpressionCompiler, table: Table, index: TableIndex, ranges: Iterable[Range]) -> Data:
+    return {
+        "index": describe_index(compiler.code, table, index.number, index.positions, is_sorted=index.number > 0),
+        "ranges": [_compile_range(compiler, one) for one in ranges],
+    }
+
+
+def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: InvertedScan) -> Data:
+    assert scan.terms.lookup is not None
+    value, *guard = compiler.compile_all(scan.terms.values)
+    return {
+        "index": describe_index(compiler.code, table, scan.index.number, scan.index.positions, is_sorted=True),
+        "terms": scan.terms.lookup.terms,
+        "value": value,
+        "prefix": [_compile_choices(compiler, one) for one in scan.prefix],
+        "guard": next(iter(guard), None),
+    }
+
+
+def is_key_lookup(search: Search) -> bool:
+    """Return True if the search gives one primary key, in values that have the types of its columns."""
+    if not (search.is_one_row and search.index.is_primary and search.only_range):
+        return False
+    kinds = describe_indexes(search.table).layout.kinds
+    wanted = {"int": ("int", "uint"), "unsigned": ("int", "uint"), "text": ("string",), "bytes": ("binary",)}
+    return all(one.values[0].type.kind in wanted.get(kinds[one.position], ()) for one in search.only_range.prefix)
+
+
+def compile_search(
+    compiler: ExpressionCompiler, source: TableSource, search: Search, wanted: Register | None, width: int
+) -> Data:
+    """Emit the instructions for the searched values, and return the operand of `Seek`. `width` columns are read."""
+    code, is_fetched = compiler.code, is_key_lookup(search)
+    scans = [_compile_scan(compiler, search.table, *scan) for scan in search.scans]
+    inverted = [_compile_inverted(compiler, search.table, scan) for scan in search.inverted]
+    code.use_table(TableUse(search.table, not search.is_restricted and wanted is None, is_fetched, bool(inverted)))
+    described = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
+    if compiler.locks is not None:
+        supplied = SuppliedSearch(search, width, is_fetched)
+        return {**described, "locking": _describe_locking(compiler, compiler.locks[source], supplied, scans[0])}
+    if is_fetched:
+        key = [choices["Values"][0] for choices in scans[0]["ranges"][0]["prefix"]]
+        return {**described, "fetch": [code.add_call(search.table), key]}
+    return described
+
+
+def _describe_locking(compiler: ExpressionCompiler, lock: Lock, supplied: SuppliedSearch, first_scan: Data) -> Data:
+    code, search, table = compiler.code, supplied.search, supplied.search.table
+    code.is_locking, ordered, gaps = True, describe_indexes(table).ordered[0], None
+    if search.index.number == 0 and ordered.number != 0:
+        gaps = {**first_scan, "index": describe_index(code, table, ordered.number, ordered.positions, is_sorted=True)}
+    is_scan = search.index.is_primary and not search.has_unique_keys
+    return {
+        "mode": lock.mode,
+        "on_conflict": lock.on_conflict,
+        "at_read_committed": lock.at_read_committed,
+        "is_semi_consistent": lock.only_matches or (lock.may_be_semi_consistent and is_scan),
+        "is_unique": search.has_unique_keys,
+        "keeps_order": compiler.keeps_order,
+        "key": describe_parts(code, table, table.key_positions, is_sorted=False),
+        "gaps": gaps,
+        "supply": code.add_call(supplied),
+    }

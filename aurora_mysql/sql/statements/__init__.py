@@ -1,0 +1,1 @@
+"""One planner for each kind of statement, which takes the statement through binding, planning and lowering."""

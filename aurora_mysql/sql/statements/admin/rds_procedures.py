@@ -1,0 +1,141 @@
+"""Calls of the built-in procedures in the mysql database, except those for replication.
+
+The rds_* procedures run with their definer's rights, so EXECUTE is all that a caller needs. A caller who could run the
+equivalent statement, such as KILL or FLUSH LOGS, doesn't need EXECUTE.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from aurora_mysql.catalog.model import ColumnType, routine_level
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.access.grant_rules import require_any
+from aurora_mysql.sql.context.plan import Plan, PlanContext, Privilege
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.variables.log_variables import GENERAL, SLOW
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import Result, ResultSet
+from aurora_mysql.sql.result_types import from_type
+from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES
+from aurora_mysql.sql.routines.variables import value_converter
+from aurora_mysql.sql.statements.admin import rds_configuration
+from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.admin.server_statements import find_session, flush_logs, may_kill
+from aurora_mysql.sql.statements.admin.set_statement import evaluate, plan_set
+
+
+def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan the tokens after CALL. Raises 1305 unless they name one of mysql.rds_*, or mysql.aurora_backtrack."""
+    database, spelling = cur.expect_name()
+    database, name = database or plan_ctx.database, spelling.lower()
+    if (database.lower(), name) == ("mysql", "aurora_backtrack"):
+        return _plan_backtrack(cur, plan_ctx)
+    if database.lower() != "mysql" or name not in _PLANNERS:
+        raise mysql_error(1305, "PROCEDURE", f"{database}.{spelling}")
+    planner, alternative = _PLANNERS[name]
+    require_any(plan_ctx, execute_privilege(name), *([(alternative, "", "")] if alternative else []))
+    return planner(parse_arguments(name, cur), plan_ctx)
+
+
+def execute_privilege(name: str) -> Privilege:
+    return "EXECUTE", "mysql", routine_level("PROCEDURE", name)
+
+
+def parse_arguments(name: str, cur: TokenCursor) -> list[str]:
+    """Return the text of each argument of an rds_* procedure. Raises 1064, or 1318 if their number is wrong."""
+
+    def parse_argument() -> str:
+        start = cur.position
+        while not cur.peek_op(",", ")"):
+            if cur.peek_op("("):
+                cur.skip_parentheses()
+            else:
+                cur.next()
+        if cur.position == start:
+            raise cur.syntax_error()
+        return cur.text_between(start, cur.position)
+
+    arguments = []
+    if cur.accept_op("(") and not cur.accept_op(")"):
+        arguments = cur.parse_list(parse_argument)
+        cur.expect_op(")")
+    cur.expect_end()
+    expected = len(routine_program(RDS_PROCEDURES[name]).parameters)
+    if len(arguments) != expected:
+        raise mysql_error(1318, "PROCEDURE", f"mysql.{name}", expected, len(arguments))
+    return arguments
+
+
+async def _evaluate_integer(name: str, text: str, plan_ctx: PlanContext, ctx: SessionContext) -> int | None:
+    """Evaluate the only argument of a procedure, and convert it to the parameter's type."""
+    (parameter,) = routine_program(RDS_PROCEDURES[name]).parameters
+    value = await evaluate(text, plan_ctx.services, ctx)
+    return None if value is None else int(value_converter(parameter.name, parameter.type, ctx)(value, 1, ctx.warn))
+
+
+def _plan_kill(name: str, arguments: list[str], plan_ctx: PlanContext) -> Plan:
+    async def run(ctx: SessionContext) -> None:
+        target = find_session(plan_ctx.services, await _evaluate_integer(name, arguments[0], plan_ctx, ctx) or 0)
+        catalog = plan_ctx.engine.catalog
+        if not may_kill(catalog, ctx, target):
+            privileges.check(catalog, ctx, [execute_privilege(name)])
+            if target.user is privileges.INTERNAL_USER:
+                raise mysql_error(1095, target.connection_id)
+        target.interrupt(whole_connection=name == "rds_kill")
+
+    return ActionPlan(run)
+
+
+def _plan_log_rotation(log_name: str, arguments: list[str], plan_ctx: PlanContext) -> Plan:
+    return ActionPlan(partial(flush_logs, plan_ctx, names=(log_name,), rotate=True))
+
+
+def _plan_set_read_only(arguments: list[str], plan_ctx: PlanContext) -> Plan:
+    async def run(ctx: SessionContext) -> Result:
+        mode = await _evaluate_integer("rds_set_read_only", arguments[0], plan_ctx, ctx)
+        if mode not in (0, 1):
+            raise MySQLError(1644, "45000", "The mode must be 0 (OFF) or 1 (ON)")
+        # The executor has already checked this call's privileges, and never sees those that SET requires.
+        plan = plan_set(TokenCursor.from_sql(f"GLOBAL read_only = {'ON' if mode else 'OFF'}"), plan_ctx)
+        return await plan.run(ctx, None, ())
+
+    return ActionPlan(run)
+
+
+def _plan_backtrack(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan ``CALL mysql.aurora_backtrack('time')``. This is an extension: Aurora backtracks only through its API."""
+    plan_ctx.require("SUPER")
+    cur.expect_op("(")
+    to = cur.expect_string()
+    cur.expect_op(")")
+    cur.expect_end()
+    text, number = ColumnType("varchar", 64), ColumnType("bigint")
+    columns = [
+        from_type("Backtracked_to", text),
+        from_type("Rows_changed_back", number),
+        from_type("Change_records", number),
+        from_type("Seconds", ColumnType("double")),
+    ]
+
+    async def run(ctx: SessionContext) -> Result:
+        summary = await plan_ctx.services.cluster.backtrack(ctx, to)
+        return ResultSet(columns, [(summary["to"], summary["rows"], summary["change_records"], summary["elapsed_s"])])
+
+    return ActionPlan(run, schema=True, columns=columns)
+
+
+#: The planner of each procedure, and the global privilege that may replace EXECUTE.
+_PLANNERS: dict[str, tuple[Callable[[list[str], PlanContext], Plan], str]] = {
+    # Anybody may end their own sessions, so these two check EXECUTE when they know the target.
+    "rds_kill": (partial(_plan_kill, "rds_kill"), "USAGE"),
+    "rds_kill_query": (partial(_plan_kill, "rds_kill_query"), "USAGE"),
+    "rds_rotate_general_log": (partial(_plan_log_rotation, GENERAL), "RELOAD"),
+    "rds_rotate_slow_log": (partial(_plan_log_rotation, SLOW), "RELOAD"),
+    "rds_set_configuration": (rds_configuration.plan_set_configuration, ""),
+    "rds_show_configuration": (rds_configuration.plan_show_configuration, ""),
+    "rds_set_read_only": (_plan_set_read_only, "SYSTEM_VARIABLES_ADMIN"),
+}

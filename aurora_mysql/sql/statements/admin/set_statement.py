@@ -1,0 +1,326 @@
+"""SET: user variables, system variables, NAMES, CHARACTER SET."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_charset, get_collation
+from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
+from aurora_mysql.sql.context.variable_rules import is_in_transaction
+from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, query_for_value, split
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.routines.variables import query_values
+from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.admin.persist import persist_variables
+from aurora_mysql.sql.statements.admin.roles import check_mandatory
+from aurora_mysql.sql.statements.transactions import statements
+
+if TYPE_CHECKING:
+    from aurora_mysql.engine.transaction.transaction import Transaction
+
+_SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
+_SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
+_SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
+#: With ``@@`` and no scope, these apply only to the next transaction.
+_CHARACTERISTICS = ("transaction_isolation", "transaction_read_only")
+#: Shared result; must not be modified.
+_OK = Ok()
+
+
+@dataclass(frozen=True, slots=True)
+class _Assignment:
+    """One assignment. `kind` is user, names, next (transaction), session, global, persist or persist_only.
+
+    The value is a bare `word` (None for DEFAULT), the parameter at `param_index`, or the expression `text`.
+    """
+
+    kind: str
+    name: str
+    word: str | None = None
+    param_index: int | None = None
+    text: str = ""
+
+    @property
+    def is_persisted(self) -> bool:
+        return self.kind.startswith("persist") or (self.kind == "global" and self.name in ALWAYS_PERSISTED)
+
+    def get_constant(self, params: Sequence[Value]) -> Value:
+        return self.word if self.param_index is None else params[self.param_index]
+
+
+class SetPlan:
+    """The plan of a SET statement. Without expressions, it is reusable for statements that differ only in literals."""
+
+    columns: list[ResultColumn] | None = None
+    writes = is_ddl = needs_transaction = False
+
+    def __init__(self, services: InstanceServices, settings: Sequence[_Assignment]) -> None:
+        self._services, self._settings = services, settings
+        self.cacheable = not any(setting.text for setting in settings)
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
+        services = self._services
+        pairs: list[tuple[_Assignment, Any]] = []
+        computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], services, ctx))
+        for setting in self._settings:
+            value = next(computed) if setting.text else setting.get_constant(params)
+            pairs.append((setting, "NULL" if value is None and setting.text and setting.kind != "user" else value))
+        checked = self._check_all(ctx, pairs)
+        await self._store(ctx, checked)
+        if not ctx.autocommit and any(
+            (setting.kind, setting.name) == ("session", "autocommit") and value for setting, value in checked
+        ):
+            await statements.commit(ctx)
+        for setting, value in pairs:
+            if not self._sets_purged(setting):
+                self._assign(ctx, setting, value)
+        return Ok()
+
+    def _check_all(
+        self, ctx: SessionContext, pairs: Sequence[tuple[_Assignment, Any]]
+    ) -> list[tuple[_Assignment, Any]]:
+        """Return the assignments with their validated values. Their warnings are left to :meth:`_assign`."""
+        warning_count = len(ctx.warnings)
+        checked = [(setting, self._check(ctx, setting, value)) for setting, value in pairs]
+        del ctx.warnings[warning_count:]
+        return checked
+
+    def _check(self, ctx: SessionContext, setting: _Assignment, value: Any) -> Any:
+        if setting.kind == "user":
+            return value
+        if setting.kind == "names":
+            return _resolve_names(setting.name, value)
+        if self._sets_purged(setting):
+            return "" if value is None else to_text(value)
+        if setting.is_persisted:
+            values = self._services.variables.validate_persisted(setting.name, value, ctx)
+            if setting.name == "mandatory_roles":
+                check_mandatory(self._services.engine.catalog, values[setting.name])
+                return {setting.name: values[setting.name] or None}
+            return values
+        scope = "global" if setting.kind == "global" else "session"
+        return self._services.variables.validate(setting.name, value, ctx, scope)
+
+    def _sets_purged(self, setting: _Assignment) -> bool:
+        return (setting.kind, setting.name) == ("global", "gtid_purged") and self._services.replica is not None
+
+    async def _store(self, ctx: SessionContext, checked: Sequence[tuple[_Assignment, Any]]) -> None:
+        """Commit the values that are kept in the volume."""
+        services = self._services
+        persisted: dict[str, Any] = {}
+        transient: set[str] = set()
+        for setting, value in checked:
+            if services.replica is not None and self._sets_purged(setting):
+                await services.replica.set_purged(ctx, value)
+            elif setting.is_persisted:
+                persisted |= value
+                transient -= value.keys()
+                # A stored OFF would keep a parameter group from ever turning the mode on.
+                if setting.kind == "global" and setting.name in SERVER_MODES:
+                    transient |= {name for name, is_on in value.items() if not is_on}
+        if persisted:
+            await persist_variables(services, ctx, persisted, transient=transient)
+        if "log_bin" in persisted and services.binlog is not None:
+            await services.binlog.apply_setting(ctx)
+
+    def _assign(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
+        variables = self._services.variables
+        if setting.kind == "user":
+            ctx.user_variables[setting.name] = value
+        elif setting.kind == "names":
+            ctx.set_names(*_resolve_names(setting.name, value))
+        elif setting.kind == "next" and is_in_transaction(ctx):  # MySQL refuses this, but programs here rely on it
+            variables.set(setting.name, value, ctx, "session")
+        elif setting.kind == "next" and setting.name == "transaction_isolation":
+            ctx.next_isolation = variables.validate(setting.name, value, ctx, "session")
+        elif setting.kind == "next":
+            ctx.next_read_only = variables.validate(setting.name, value, ctx, "session")
+        elif setting.kind != "persist_only":
+            variables.set(setting.name, value, ctx, "session" if setting.kind == "session" else "global")
+
+
+def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan the tokens after SET. Literals become the plan's parameters."""
+    settings: list[_Assignment] = []
+    params: list[Value] = []
+    scope = "session"
+    while True:
+        # A scope keyword also applies to the later assignments that have none.
+        if (word := cur.accept_any(*_SCOPES)) is not None:
+            scope = _SCOPES[word]
+            kind, name, text = _parse_system_assignment(cur, plan_ctx, scope, cur.expect_ident())
+        else:
+            kind, name, text = _parse_assignment(cur, plan_ctx, scope)
+        settings.append(_make_assignment(kind, name, text, params))
+        if not cur.accept_op(","):
+            break
+    cur.expect_end()
+    plan_ctx.params = params
+    return SetPlan(plan_ctx.services, settings)
+
+
+def _make_assignment(kind: str, name: str, text: str, params: list[Value]) -> _Assignment:
+    """Build an assignment. For a system variable, a bare word (ON, utf8mb4, NULL) is not evaluated."""
+    if kind != "user" and text.replace("_", "").replace("-", "").isalnum() and not text[0].isdigit():
+        return _Assignment(kind, name, None if text.upper() == "DEFAULT" else text)
+    literal = _parse_literal(text)
+    if literal is None:
+        return _Assignment(kind, name, text=text)
+    params.append(literal[0])
+    return _Assignment(kind, name, param_index=len(params) - 1)
+
+
+def _parse_literal(text: str) -> tuple[Value] | None:
+    """Return the value in a 1-tuple if `text` is a single literal, otherwise None."""
+    statement = split(f"SELECT {text}")[0]
+    return (statement.literals[1][1],) if len(statement.tokens) == 2 and 1 in statement.literals else None
+
+
+def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext, default_scope: str) -> tuple[str, str, str]:
+    """Parse an assignment that has no scope keyword into (kind, name, value text)."""
+    token = cur.peek()
+    if token is None:
+        raise cur.syntax_error()
+    if token.kind == "uservar":
+        cur.next()
+        name = str(token.value) or (cur.accept_ident() or cur.expect_string())
+        cur.expect_op("=", ":=")
+        return "user", name.lower(), _parse_expression(cur)
+    if token.kind == "sysvar":
+        cur.next()
+        scope, _, name = str(token.value).rpartition(".")
+        scope = scope or ("next" if name.lower() in _CHARACTERISTICS else "session")
+        return _parse_system_assignment(cur, plan_ctx, scope, name)
+    if cur.accept_word("NAMES"):
+        return _parse_names(cur)
+    if cur.accept_word("CHARACTER"):
+        cur.expect_word("SET")
+        return _parse_names(cur)
+    if cur.accept_word("CHARSET"):
+        return _parse_names(cur)
+    return _parse_system_assignment(cur, plan_ctx, default_scope, cur.expect_ident())
+
+
+def _parse_system_assignment(cur: TokenCursor, plan_ctx: PlanContext, scope: str, name: str) -> tuple[str, str, str]:
+    if scope == "local":
+        scope = "session"
+    if scope not in ("session", "next"):
+        plan_ctx.require("SYSTEM_VARIABLES_ADMIN")
+        if name.lower() == "mandatory_roles":
+            plan_ctx.require("ROLE_ADMIN")  # it grants roles to every account
+        elif name.lower() == "offline_mode":
+            plan_ctx.require("CONNECTION_ADMIN")  # other accounts would lock themselves out
+    elif name.lower() in RESTRICTED:
+        plan_ctx.require("SESSION_VARIABLES_ADMIN")
+    cur.expect_op("=", ":=")
+    return scope, name.lower(), _parse_expression(cur)
+
+
+def _parse_names(cur: TokenCursor) -> tuple[str, str, str]:
+    quoted = cur.accept_string()
+    charset = "'" + quoted.replace("'", "''") + "'" if quoted else _charset_word(cur)
+    collation = ""
+    if cur.accept_word("COLLATE"):
+        collation = cur.accept_string() or _charset_word(cur)
+    return "names", collation.lower(), charset
+
+
+def _charset_word(cur: TokenCursor) -> str:
+    return cur.accept_any("BINARY", "DEFAULT") or cur.expect_ident()
+
+
+def _resolve_names(collation: str, value: Value) -> tuple[str, str]:
+    """Return the character set and the collation of SET NAMES."""
+    charset = "default" if value is None else str(value).lower()
+    known = get_charset("utf8mb4" if charset == "default" else charset)
+    if known.name in WIDE_CHARSETS:
+        raise mysql_error(1231, "character_set_client", known.name)
+    chosen = get_collation(collation) if collation else None
+    if chosen is not None and chosen.charset != known.name:
+        raise mysql_error(1253, chosen.name, known.name)
+    return known.name, chosen.name if chosen is not None else known.default_collation
+
+
+def _parse_expression(cur: TokenCursor) -> str:
+    """Return the source text of the expression up to the next top-level comma."""
+    start = cur.position
+    depth = 0
+    while not cur.at_end:
+        if depth == 0 and cur.peek_op(",", ";"):
+            break
+        token = cur.next()
+        if token.kind == "op":
+            depth += (token.text == "(") - (token.text == ")")
+    text = cur.text_between(start, cur.position)
+    if not text:
+        raise cur.syntax_error()
+    return text
+
+
+def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan RESET PERSIST, which removes one or all persisted variables. Current values don't change."""
+    plan_ctx.require("SYSTEM_VARIABLES_ADMIN")
+    if_exists = cur.accept_word("IF", "EXISTS")
+    name = "" if cur.at_end else cur.expect_ident().lower()
+    cur.expect_end()
+
+    async def run(ctx: SessionContext) -> Result | None:
+        persisted = [key for key in plan_ctx.engine.catalog.globals if not key.startswith(RDS_SETTING_PREFIX)]
+        if name and name not in persisted:
+            if not if_exists:
+                raise mysql_error(3615, name)
+            ctx.warn("Warning", 3615, mysql_error(3615, name).message)
+            return None
+        removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
+        if removed:
+            await persist_variables(plan_ctx.services, ctx, dict.fromkeys(removed))
+        return None
+
+    return ActionPlan(run)
+
+
+async def _evaluate_all(texts: Sequence[str], services: InstanceServices, ctx: SessionContext) -> list[Any]:
+    """Return the values of expressions. If several have subqueries, one query computes all from one snapshot."""
+    with_subqueries = sum(_SUBQUERY.search(text) is not None for text in texts)
+    # Assignments within expressions rely on being evaluated one after the other.
+    if with_subqueries < 2 or any(":=" in text for text in texts):
+        return [await evaluate(text, services, ctx) for text in texts]
+    return await _fetch_values(await _query_for(f"\nAS {STORED_VALUE}, ".join(texts), ctx), services, ctx)
+
+
+async def _fetch_values(query: Statement, services: InstanceServices, ctx: SessionContext) -> list[Any]:
+    assert services.run_inner is not None
+    wire_format, ctx.wire_format = ctx.wire_format, ""
+    try:
+        return await query_values(query, services.run_inner, ctx)
+    finally:
+        ctx.wire_format = wire_format
+
+
+async def _query_for(text: str, ctx: SessionContext) -> Statement:
+    # Bypass the cache of stored program expressions: clients can send any number of expressions, of any size.
+    read = partial(query_for_value, text, ansi_quotes=ctx.settings.ansi_quotes)
+    return await asyncio.to_thread(read) if len(text) > LONGEST_CHARS else read()
+
+
+async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
+    """Evaluate a scalar expression as ``SELECT <text>``, with the session's privileges. It runs in the session's
+    transaction or in one that is committed, because stored functions may write."""
+    query = await _query_for(text, ctx)
+    if len(query.tokens) == 4 and 1 in query.literals:
+        return query.literals[1][1]
+    return (await _fetch_values(query, services, ctx))[0]

@@ -1,0 +1,251 @@
+"""Execute ALTER TABLE: validate or copy the rows, and then commit the new definition under a short lock."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import nullcontext
+from dataclasses import replace
+from functools import partial
+
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, quote, with_current_keys
+from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
+from aurora_mysql.engine.ddl_lock import AlterTurn
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
+from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable, alter_definition
+from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
+from aurora_mysql.sql.statements.ddl.functional_indexes import expand_functional_keys
+from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.ddl.partitions.alter import alter_partitions
+from aurora_mysql.sql.statements.ddl.partitions.copy import try_copy_partitions
+from aurora_mysql.sql.statements.ddl.partitions.exchange import exchange_partition
+from aurora_mysql.sql.statements.ddl.partitions.rules import validate_partitioning
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.rows import batches
+from aurora_mysql.sql.statements.ddl.rows.classification import (
+    adds_unique_index,
+    find_origin,
+    must_block_writes,
+    needs_new_id,
+    would_mysql_copy,
+)
+from aurora_mysql.sql.statements.ddl.rows.in_place import can_alter_in_place
+from aurora_mysql.sql.statements.ddl.rows.online import process_rows
+from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
+from aurora_mysql.sql.statements.ddl.session_rules import (
+    apply_implicit_timestamps,
+    require_primary_key,
+    substitute_engine,
+)
+from aurora_mysql.sql.statements.ddl.spatial_indexes import warn_about_missing_srids
+from aurora_mysql.sql.statements.ddl.table_builder import refuse_zero_defaults
+from aurora_mysql.sql.statements.ddl.tables import THREAD_PARTS_THRESHOLD, build_rename_delta
+from aurora_mysql.sql.statements.ddl.temporary import alter_temporary, find_temporary_table
+
+_DUPLICATE_ENTRY, _LOG_TOO_BIG = 1062, 1799
+
+
+async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
+    temporary = find_temporary_table(run, (spec.database, spec.name))
+    if temporary is not None:
+        return await alter_temporary(run, temporary, spec)
+    schema = run.resolve_schema(spec.database)
+    targets = [(a.target[0] or schema, a.target[1]) for a in spec.actions if a.kind == "rename table"]
+    async with reserve_names(run.engine, run.ctx, [schema], targets) if targets else nullcontext():
+        return await _alter_stored(run, spec)
+
+
+async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
+    engine, table = run.engine, run.get_table(spec.database, spec.name)
+    async with engine.with_alter_turn(run.ctx, table) as turn:
+        if table.id in engine.crashed:
+            raise mysql_error(1194, table.name)
+        if spec.keys_switched:
+            run.ctx.warn("Note", 1031, mysql_error(1031, table.name).message)
+        if spec.has_order:
+            run.ctx.warn("Warning", 1105, f"ORDER BY ignored, as the rows of '{table.name}' are stored in key order")
+        if spec.partitions is not None:
+            if spec.actions or spec.options:
+                raise unsupported("ALTER TABLE of partitions together with other changes")
+            return await _alter_partitions(run, turn, table, spec.partitions, blocks=spec.blocks_writes)
+        row_count = 0
+        if spec.actions or spec.options or spec.force_rebuild:
+            substitute_engine(run, spec.options)
+            apply_implicit_timestamps(run, spec.columns, table)
+            row_count = await _alter(run, turn, table, expand_functional_keys(run, table, spec))
+    return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
+
+
+async def _alter_partitions(
+    run: DdlRun, turn: AlterTurn, table: Table, action: PartitionAction, *, blocks: bool
+) -> Result:
+    if not blocks and await try_copy_partitions(run, turn, table, action):
+        return Ok() if action.kind == "EXCHANGE" else Ok(info="Records: 0  Duplicates: 0  Warnings: 0")
+    if action.kind == "EXCHANGE":
+        return await exchange_partition(run, turn, table, action)
+    await turn.lock_table()
+    return await alter_partitions(run, table, action)
+
+
+async def _alter(run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> int:
+    warning_count = len(run.ctx.warnings)
+    try:
+        return await _Alteration(run, turn, table, spec).run()
+    except MySQLError as error:
+        if error.errno != _LOG_TOO_BIG or "LOCK=NONE" in spec.online_clauses:
+            raise
+    del run.ctx.warnings[warning_count:]
+    run.ctx.warn("Warning", _LOG_TOO_BIG, "The table was locked, because its changes exceeded the modification log.")
+    await turn.lock_table()
+    return await _Alteration(run, turn, table, spec).run()
+
+
+class _Alteration:
+    """Runs one attempt of an ALTER TABLE, for which the other schema changes of the table wait."""
+
+    def __init__(self, run: DdlRun, turn: AlterTurn, table: Table, spec: AlterSpec) -> None:
+        self._run, self._turn, self._table, self._spec = run, turn, table, spec
+        self._catalog = run.catalog
+
+    async def run(self) -> int:
+        """Alter the table, and return the number of rows that MySQL would report."""
+        run, table, spec = self._run, self._table, self._spec
+        altered = self._altered = await self._define(self._catalog)
+        require_primary_key(run, altered.table, spec)
+        refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
+        warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))
+        warn_about_definition(run, spec.options, altered.table, table, _find_renames(altered).values())
+        _build_delta(run, table, altered.table, altered)  # A taken name is reported before the rows are read.
+        # A table's counter never decreases on any instance, so lowering it requires a new id.
+        lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)
+        is_redefined = needs_new_id(table, altered) or (lowers and table.auto_increment_column is not None)
+        has_row_work = is_redefined or spec.force_rebuild or self._reports_rows
+        row_count = await batches.count_rows(run, table) if has_row_work else 0
+        is_large = row_count > batches.BATCH_ROWS
+        blocks = must_block_writes(table, altered) or spec.blocks_writes or self._turn.has_table
+        if blocks or not is_large:
+            await self._turn.lock_table()
+        if spec.force_rebuild or (is_redefined and not await self._can_keep_rows(is_large)):
+            return await self._rebuild(row_count, is_large=is_large, blocks=blocks)
+        work = Validation(run, table, altered, is_online=is_large and not blocks, is_redefined=is_redefined)
+        return await self._execute(work, row_count)
+
+    async def _define(self, catalog: Catalog) -> AlteredTable:
+        run, spec = self._run, self._spec
+
+        def define() -> AlteredTable:
+            altered = alter_definition(self._table, spec, catalog, run.zone, fk_checked=run.foreign_key_checks)
+            validate_partitioning(altered.table)
+            return altered
+
+        return await asyncio.to_thread(define) if len(spec.actions) > THREAD_PARTS_THRESHOLD else define()
+
+    @property
+    def _reports_rows(self) -> bool:
+        run = self._run
+        return would_mysql_copy(
+            self._table, self._altered, strict=run.strict, foreign_key_checks=run.foreign_key_checks
+        )
+
+    async def _can_keep_rows(self, is_large: bool) -> bool:
+        run, table, altered = self._run, self._table, self._altered
+        if not can_alter_in_place(table, altered):
+            return False
+        # Only a copy gets an index in DuckDB, which writes need if the row store can't hold the table.
+        if adds_unique_index(table, altered) and not (is_large and run.engine.row_store.may_hold(table)):
+            return False
+        column = altered.table.auto_increment_column
+        source = None if column is None else find_origin(column.name, table, altered)
+        if source is None or source.auto_increment:
+            return True
+        name = quote(source.name)
+        missing = f"coalesce({name}, 0) = 0" if run.ctx.settings.zero_generates_id else f"{name} IS NULL"
+        return not await batches.query(run, f"SELECT 1 FROM vol.main.{table.physical_name} WHERE {missing} LIMIT 1")
+
+    async def _rebuild(self, row_count: int, *, is_large: bool, blocks: bool) -> int:
+        run, table, altered = self._run, self._table, self._altered
+        if is_large and not blocks and HIDDEN_KEY in table.position:
+            # Duplicate hidden keys, which earlier releases could store, are repaired by numbering all rows again.
+            sql = f"SELECT count(*) > count(DISTINCT {HIDDEN_KEY}) FROM vol.main.{table.physical_name}"
+            ((blocks,),) = await batches.query(run, sql)
+        is_online = is_large and not blocks
+        for clause in self._spec.online_clauses:
+            if clause == "ALGORITHM=INSTANT" or must_block_writes(table, altered):
+                how = "online" if is_online else "under an exclusive lock"
+                run.ctx.warn("Warning", 1846, f"{clause} was not followed: the table is copied {how}.")
+        copy = partial(Rebuild, run, table, is_online=is_online, is_forced=self._spec.force_rebuild)
+        if has_old_keys(altered.table):
+            warning_count = len(run.ctx.warnings)
+            try:
+                upgraded = replace(altered, table=with_current_keys(altered.table))
+                return await self._execute(copy(upgraded), row_count)
+            except MySQLError as error:
+                if error.errno != _DUPLICATE_ENTRY or not has_old_keys(table):
+                    raise
+                # The new keys may make two rows equal that the old ones tell apart. The table then keeps both.
+                del run.ctx.warnings[warning_count:]
+                run.ctx.warn("Warning", _DUPLICATE_ENTRY, f"{error.message}; the table keeps its old collation keys")
+        return await self._execute(copy(altered), row_count)
+
+    async def _execute(self, work: Validation, row_count: int) -> int:
+        try:
+            await process_rows(self._run, self._turn, work, row_count)
+            reported = await batches.count_rows(self._run, self._table) if self._reports_rows else 0
+            await self._commit(work)
+            return reported
+        finally:
+            await work.close()
+
+    async def _commit(self, work: Validation) -> None:
+        run, table, altered, engine = self._run, self._table, self._altered, self._run.engine
+        parents = (run.catalog.table(fk.ref_database, fk.ref_table) for fk in altered.table.foreign_keys)
+        locked = [table, *(parent for parent in parents if parent is not None and parent is not table)]
+        async with engine.with_table_exclusive(run.ctx, locked):
+            # Other tables may have changed meanwhile, and with them what the definition may refer to.
+            if run.catalog is not self._catalog and await self._define(run.catalog) != altered:
+                raise StalePlanError("the schema has changed")
+            outcome = await work.finish(run.catalog.next_table_id)
+            delta = _build_delta(run, table, outcome.table, altered)
+            if outcome.hidden is not None:
+                delta = replace(delta, tables={**delta.tables, (outcome.hidden.database, outcome.hidden.name): None})
+            if outcome.table.id != table.id:
+                delta = replace(delta, next_table_id=outcome.table.id + 1)
+            await run.commit(delta, outcome.statements, locked, outcome.changes)
+
+
+def _build_delta(run: DdlRun, table: Table, new: Table, altered: AlteredTable) -> CatalogDelta:
+    catalog = run.catalog
+    key = (table.database, table.name)
+    tables: dict[tuple[str, str], Table | None] = {key: new}
+    renames = {old.lower(): name for name, old in _find_renames(altered).items()}
+    if renames:
+        for child, _ in catalog.referencing.get(key, []):
+            if child is table:
+                continue  # its own foreign keys are already renamed
+            keys = tuple(
+                replace(f, ref_columns=tuple(renames.get(c.lower(), c) for c in f.ref_columns))
+                if (f.ref_database, f.ref_table) == key
+                else f
+                for f in child.foreign_keys
+            )
+            tables[child.database, child.name] = replace(child, foreign_keys=keys)
+    target = altered.target
+    if target is None or target == key:
+        return CatalogDelta(tables=tables)
+    run.get_writable_schema(target[0])
+    if target in catalog.tables or target in catalog.views:
+        raise mysql_error(1050, target[1])
+    after = catalog.apply(CatalogDelta(tables=tables))
+    moved = build_rename_delta(after, after.tables[key], target)
+    return CatalogDelta(tables={**tables, **moved.tables}, triggers=moved.triggers)
+
+
+def _find_renames(altered: AlteredTable) -> dict[str, str]:
+    renames = {}
+    for column in altered.table.columns:
+        old = altered.origin.get(column.name.lower())
+        if old is not None and old != column.name:
+            renames[column.name] = old
+    return renames

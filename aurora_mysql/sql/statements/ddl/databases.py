@@ -1,0 +1,95 @@
+"""Execute CREATE, ALTER and DROP DATABASE.
+
+Earlier releases could drop a database and keep the objects that were created in it meanwhile. Their rows may still be
+in use, so only DROP deletes them: DROP DATABASE accepts such a name, and CREATE DATABASE warns that it isn't empty.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.catalog.collations.charsets import resolve
+from aurora_mysql.catalog.duckdb_schema import drop_table_statements
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database
+from aurora_mysql.errors import StalePlanError, mysql_error
+from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.session_rules import get_server_charset
+from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
+from aurora_mysql.sql.statements.ddl.tables import refuse_referenced
+
+
+async def create_database(
+    run: DdlRun, name: str, if_not_exists: bool, charset: str | None, collation: str | None
+) -> Result:
+    check_identifier(name, 1102)
+    if name.lower() == "information_schema":
+        raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
+    async with run.lock_schema(name):
+        if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
+            if if_not_exists:
+                await ok_with_note(run, 1007, name)
+                return Ok(affected_rows=1, warnings=1)
+            raise mysql_error(1007, name)
+        resolved = resolve(charset, collation, get_server_charset(run))
+        has_leftovers = _has_leftovers(run.catalog, name)
+        await run.commit(CatalogDelta(databases={name: Database(name, *resolved)}))
+    if has_leftovers:
+        run.ctx.warn("Warning", 1105, f"Database '{name}' has objects that an earlier DROP DATABASE left behind")
+    return Ok(affected_rows=1, warnings=int(has_leftovers))
+
+
+async def alter_database(run: DdlRun, name: str, charset: str | None, collation: str | None) -> Result:
+    async with run.lock_schema(name):
+        database = run.get_writable_schema(name)
+        resolved = resolve(charset, collation, (database.charset, database.collation))
+        await run.commit(CatalogDelta(databases={database.name: Database(database.name, *resolved)}))
+    return Ok(affected_rows=1)
+
+
+async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
+    if name.lower() in SYSTEM_SCHEMAS:
+        if name.lower() == "information_schema":
+            raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
+        raise mysql_error(3552, name)
+    engine, ctx = run.engine, run.ctx
+    async with reserve_names(engine, ctx, [name], database_mode="X"):
+        names = list(_remove_contents(run.catalog, name).tables) if _can_drop(run.catalog, name) else []
+        async with engine.with_names_exclusive(ctx, names, ()):
+            catalog = run.catalog
+            if not _can_drop(catalog, name):
+                if if_exists:
+                    return await ok_with_note(run, 1008, name)
+                raise mysql_error(1008, name)
+            delta = _remove_contents(catalog, name)
+            if not delta.tables.keys() <= set(names):
+                raise StalePlanError("the database has another table")
+            tables = catalog.list_replaced(delta)
+            refuse_referenced(run, catalog, tables, 3730)
+            delta = replace(delta, databases={name: None} if name in catalog.databases else {})
+            await run.commit(delta, drop_table_statements(tables), tables)
+    if ctx.database == name:
+        ctx.database = ""
+    return Ok(affected_rows=len(tables) + len(delta.views))
+
+
+def _can_drop(catalog: Catalog, name: str) -> bool:
+    return name in catalog.databases or _has_leftovers(catalog, name)
+
+
+def _has_leftovers(catalog: Catalog, name: str) -> bool:
+    """Return True if a database that doesn't exist has objects. Those of the server's own tables begin with #."""
+    return not name.startswith("#") and _remove_contents(catalog, name) != CatalogDelta()
+
+
+def _remove_contents(catalog: Catalog, name: str) -> CatalogDelta:
+    """Return the delta that drops every object of a database."""
+    return CatalogDelta(
+        tables=dict.fromkeys(key for key in catalog.tables if key[0] == name),
+        views=dict.fromkeys(key for key in catalog.views if key[0] == name),
+        routines=dict.fromkeys(key for key in catalog.routines if key[0] == name),
+        triggers=dict.fromkeys(key for key in catalog.triggers if key[0] == name),
+        events=dict.fromkeys(key for key in catalog.events if key[0] == name),
+        objects=dict.fromkeys(key for key in catalog.objects if key[0] == name),
+    )

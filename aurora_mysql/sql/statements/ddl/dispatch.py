@@ -1,0 +1,234 @@
+"""Identify a schema statement, record the privileges it requires, and build its plan."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
+from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
+from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_parts
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.statements.ddl import databases, tables
+from aurora_mysql.sql.statements.ddl.alter import alter_table
+from aurora_mysql.sql.statements.ddl.plan import Action, DdlPlan
+from aurora_mysql.sql.statements.ddl.temporary import create_temporary, drop_temporary
+from aurora_mysql.sql.statements.ddl.truncate_digests import DIGEST_TABLE, TruncateDigestsPlan
+from aurora_mysql.sql.statements.ddl.views import plan_create_view, plan_drop_view
+
+_OTHER_OBJECTS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
+             "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
+
+#: Maximum length of a token in a definition. No valid column default is longer in any notation.
+_MAX_LITERAL_LENGTH = 1 << 18
+
+
+def plan_ddl(text: str, plan_ctx: PlanContext) -> Plan:
+    """Plan CREATE, ALTER, DROP, TRUNCATE or RENAME of databases, tables, indexes and views.
+
+    Raises:
+        MySQLError: 1064, 1235, and errors in the definition.
+    """
+    cur = TokenCursor.from_sql(text)
+    if any([token.end - token.start > _MAX_LITERAL_LENGTH for token in cur.tokens]):
+        raise mysql_error(3170, _MAX_LITERAL_LENGTH, "a literal of a definition", "Every instance keeps it in memory.")
+    if SqlMode.REAL_AS_FLOAT in plan_ctx.settings.sql_mode:
+        cur.tokens = [replace(t, text="FLOAT", value="FLOAT") if t.upper == "REAL" else t for t in cur.tokens]
+    keyword = cur.accept_any("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME")
+    if keyword == "CREATE":
+        return _plan_create(cur, plan_ctx)
+    if keyword == "ALTER":
+        return _plan_alter(cur, plan_ctx)
+    if keyword == "DROP":
+        return _plan_drop(cur, plan_ctx)
+    if keyword == "TRUNCATE":
+        cur.accept_word("TABLE")
+        name = cur.expect_name()
+        cur.expect_end()
+        plan_ctx.require_on_table("DROP", name[0] or plan_ctx.database, name[1])
+        if ((name[0] or plan_ctx.database).lower(), name[1].lower()) == DIGEST_TABLE:
+            return TruncateDigestsPlan(plan_ctx.services)
+        return DdlPlan(plan_ctx, lambda run: tables.truncate_table(run, name))
+    if keyword == "RENAME" and (cur.accept_any("TABLE", "TABLES")):
+        pairs = []
+        while True:
+            old = cur.expect_name()
+            cur.expect_word("TO")
+            new = cur.expect_name()
+            pairs.append((old, new))
+            for privilege in ("ALTER", "DROP"):
+                plan_ctx.require(privilege, old[0] or plan_ctx.database, old[1])
+            _require_rename_target(plan_ctx, new)
+            if not cur.accept_op(","):
+                break
+        cur.expect_end()
+        return DdlPlan(plan_ctx, lambda run: tables.rename_tables(run, pairs))
+    raise cur.syntax_error()
+
+
+def _require_rename_target(plan_ctx: PlanContext, new: tuple[str, str]) -> None:
+    """Require the privileges for renaming a table to `new`."""
+    for privilege in ("CREATE", "INSERT"):
+        plan_ctx.require(privilege, new[0] or plan_ctx.database, new[1])
+
+
+def _require_references(plan_ctx: PlanContext, database: str, key: ForeignKeySpec) -> None:
+    """Require REFERENCES, because a foreign key reveals the parent's values and can block deletes."""
+    plan_ctx.require("REFERENCES", key.ref_database or database or plan_ctx.database, key.ref_table)
+
+
+def _parse_table(cur: TokenCursor, plan_ctx: PlanContext) -> TableSpec:
+    spec = parse_create_table(cur)
+    if not plan_ctx.settings.backslash_escapes:
+        # The statement's backslashes have been escaped, but its query is split again according to the sql_mode.
+        query, parts, end = spec.select, [], 0
+        for token in tokenize(query):
+            if token.kind == "string":
+                parts += [query[end : token.start], query[token.start : token.end].replace("\\\\", "\\")]
+                end = token.end
+        spec.select = "".join(parts) + query[end:]
+    return spec
+
+
+def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    if cur.peek_word("OR", "REPLACE") or cur.peek_any("ALGORITHM", "DEFINER", "SQL", "VIEW"):
+        return plan_create_view(cur, plan_ctx)
+    if cur.accept_any("DATABASE", "SCHEMA"):
+        if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
+        name = cur.expect_ident()
+        charset, collation = _parse_database_options(cur)
+        plan_ctx.require("CREATE", name)
+        return DdlPlan(plan_ctx, lambda run: databases.create_database(run, name, if_not_exists, charset, collation))
+    if cur.accept_word("TEMPORARY"):
+        cur.expect_word("TABLE")
+        spec = _parse_table(cur, plan_ctx)
+        plan_ctx.require("CREATE TEMPORARY TABLES", spec.database or plan_ctx.database)
+        if spec.like is not None:
+            plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
+        return DdlPlan(plan_ctx, lambda run: create_temporary(run, spec), commits=False)
+    if cur.accept_word("TABLE"):
+        spec = _parse_table(cur, plan_ctx)
+        for privilege in ("CREATE", "INSERT") if spec.select else ("CREATE",):
+            plan_ctx.require(privilege, spec.database or plan_ctx.database, spec.name)
+        for key in spec.foreign_keys:
+            _require_references(plan_ctx, spec.database, key)
+        if spec.like is not None:
+            plan_ctx.require_on_table("SELECT", spec.like[0] or plan_ctx.database, spec.like[1])
+        return DdlPlan(plan_ctx, lambda run: tables.create_table(run, spec))
+    kind = cur.accept_any("UNIQUE", "FULLTEXT", "SPATIAL")
+    if kind is not None or cur.peek_word("INDEX"):
+        cur.expect_word("INDEX")
+        name = cur.expect_ident()
+        if cur.accept_any("USING", "TYPE"):
+            cur.expect_any("BTREE", "HASH", "RTREE")
+        cur.expect_word("ON")
+        target = cur.expect_name()
+        index = parse_key_parts(cur, kind or "KEY", name)
+        alter = AlterSpec(*target)
+        _parse_algorithm_and_lock(cur, alter)
+        alter.add("add key", key=index)
+        plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
+        return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
+    if cur.peek_any(*_OTHER_OBJECTS):
+        raise unsupported(f"CREATE {cur.next().upper}")
+    raise cur.syntax_error()
+
+
+def _parse_algorithm_and_lock(cur: TokenCursor, alter: AlterSpec) -> None:
+    while cur.peek_any("ALGORITHM", "LOCK"):
+        parse_algorithm_or_lock(cur, alter)
+    cur.expect_end()
+
+
+def _parse_database_options(cur: TokenCursor) -> tuple[str | None, str | None]:
+    charset = collation = None
+    while not cur.at_end:
+        cur.accept_word("DEFAULT")
+        if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
+            cur.accept_op("=")
+            charset = parse_charset_name(cur)
+        elif cur.accept_word("COLLATE"):
+            cur.accept_op("=")
+            collation = parse_charset_name(cur)
+        elif cur.accept_word("ENCRYPTION"):
+            cur.accept_op("=")
+            cur.expect_string()
+        elif cur.accept_word("READ", "ONLY"):
+            cur.accept_op("=")
+            if cur.next().upper not in ("DEFAULT", "0"):
+                raise unsupported("read only databases")
+        else:
+            cur.expect_end()
+    return charset, collation
+
+
+def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    if cur.accept_any("DATABASE", "SCHEMA"):
+        name = (
+            ""
+            if cur.peek_any("DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "ENCRYPTION", "READ")
+            else cur.expect_ident()
+        )
+        charset, collation = _parse_database_options(cur)
+        plan_ctx.require("ALTER", name or plan_ctx.database)
+        return DdlPlan(plan_ctx, lambda run: databases.alter_database(run, name, charset, collation))
+    if cur.accept_word("TABLE"):
+        spec = parse_alter_table(cur)
+        plan_ctx.require_on_table("ALTER", spec.database or plan_ctx.database, spec.name)
+        if spec.partitions is not None and spec.partitions.kind in ("DROP", "TRUNCATE"):
+            plan_ctx.require("DROP", spec.database or plan_ctx.database, spec.name)  # deletes rows
+        if spec.partitions is not None and spec.partitions.kind == "EXCHANGE":
+            for database, name in ((spec.database, spec.name), spec.partitions.other):
+                for privilege in ("ALTER", "CREATE", "INSERT", "DROP"):
+                    plan_ctx.require(privilege, database or plan_ctx.database, name)
+        for action in spec.actions:
+            if action.kind == "rename table":
+                plan_ctx.require_on_table("DROP", spec.database or plan_ctx.database, spec.name)
+                _require_rename_target(plan_ctx, action.target)
+            if action.foreign_key is not None:
+                _require_references(plan_ctx, spec.database, action.foreign_key)
+        return DdlPlan(plan_ctx, lambda run: alter_table(run, spec))
+    if cur.peek_any("ALGORITHM", "DEFINER", "SQL", "VIEW"):
+        return plan_create_view(cur, plan_ctx, alter=True)
+    if cur.peek_any(*_OTHER_OBJECTS):
+        raise unsupported(f"ALTER {cur.next().upper}")
+    raise cur.syntax_error()
+
+
+def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    action: Action
+    if cur.accept_any("DATABASE", "SCHEMA"):
+        if_exists = cur.accept_word("IF", "EXISTS")
+        name = cur.expect_ident()
+        cur.expect_end()
+        plan_ctx.require("DROP", name)
+        action = lambda run: databases.drop_database(run, name, if_exists)  # noqa: E731
+        return DdlPlan(plan_ctx, action)
+    temporary = cur.accept_word("TEMPORARY")
+    if cur.accept_any("TABLE", "TABLES"):
+        if_exists = cur.accept_word("IF", "EXISTS")
+        names = cur.parse_list(cur.expect_name)
+        cur.accept_any("RESTRICT", "CASCADE")
+        cur.expect_end()
+        if temporary:
+            return DdlPlan(plan_ctx, lambda run: drop_temporary(run, names, if_exists), commits=False)
+        for database, table in names:
+            plan_ctx.require_on_table("DROP", database or plan_ctx.database, table)
+        return DdlPlan(plan_ctx, lambda run: tables.drop_tables(run, names, if_exists))
+    if cur.accept_word("VIEW"):
+        return plan_drop_view(cur, plan_ctx)
+    if cur.accept_word("INDEX"):
+        name = cur.expect_ident()
+        cur.expect_word("ON")
+        target = cur.expect_name()
+        alter = AlterSpec(*target)
+        _parse_algorithm_and_lock(cur, alter)
+        alter.add("drop key", name=name)
+        plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
+        return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
+    if cur.peek_any(*_OTHER_OBJECTS):
+        raise unsupported(f"DROP {cur.next().upper}")
+    raise cur.syntax_error()

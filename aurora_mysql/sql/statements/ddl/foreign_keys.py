@@ -1,0 +1,164 @@
+"""Foreign key definitions: naming, validation against the parent, and the index that the child needs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
+
+from aurora_mysql.catalog.model import Catalog, ColumnType, ForeignKey, Index, IndexPart, Table
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, KeySpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
+from aurora_mysql.sql.statements.ddl.table_builder import generate_index_name, sort_indexes
+
+
+def add_foreign_key(
+    table: Table, spec: ForeignKeySpec, catalog: Catalog, later_indexes: Collection[str], *, checked: bool
+) -> Table:
+    """Return `table` with the foreign key of `spec`, and the index that it needs ahead of the `later_indexes`.
+
+    If `checked` is False (foreign_key_checks=0), the parent may be missing.
+
+    Raises:
+        MySQLError: 1072, 1215, 1239, 1822, 1824, 1826, 1830, 3734, 3780.
+    """
+    fk = _build_foreign_key(table, spec)
+    for key, other in catalog.tables.items():
+        if key[0] == table.database and key != (table.database, table.name):
+            _refuse_duplicate(fk.name, other.foreign_keys)
+    _refuse_duplicate(fk.name, table.foreign_keys)
+    parent_is_self = (fk.ref_database, fk.ref_table) == (table.database, table.name)
+    parent = table if parent_is_self else catalog.table(fk.ref_database, fk.ref_table)
+    if parent is None:
+        if checked:
+            raise mysql_error(1824, fk.ref_table)
+    else:
+        fk = check_against_parent(table, fk, parent)
+    return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
+
+
+def _refuse_duplicate(name: str, existing: Sequence[ForeignKey]) -> None:
+    if any(f.name.lower() == name.lower() for f in existing):
+        raise mysql_error(1826, name)
+
+
+def _build_foreign_key(table: Table, spec: ForeignKeySpec) -> ForeignKey:
+    label = spec.name or spec.index_name or "foreign key without name"
+    if not spec.ref_columns or len(spec.ref_columns) != len(spec.columns):
+        raise mysql_error(1239, label, "Key reference and table reference don't match")
+    name = spec.name or ImplicitNames(table, "_ibfk_", [f.name for f in table.foreign_keys]).next()
+    if len(name) > 64:
+        raise mysql_error(1059, name)
+    columns = []
+    for column_name in spec.columns:
+        column = table.column(column_name)
+        if column is None:
+            raise mysql_error(1072, column_name)
+        if column.name in columns:
+            raise mysql_error(1060, column.name)
+        if "SET NULL" in (spec.on_delete, spec.on_update) and not column.nullable:
+            raise mysql_error(1830, column.name, name)
+        columns.append(column.name)
+    stored = [column.generated for column in table.columns if column.generated and column.generated_stored]
+    is_base = any(referenced_columns(expression) & set(map(str.lower, columns)) for expression in stored)
+    if is_base and {"CASCADE", "SET NULL"} & {spec.on_delete, spec.on_update}:
+        raise mysql_error(1215)
+    return ForeignKey(
+        name,
+        tuple(columns),
+        spec.ref_database or table.database,
+        spec.ref_table,
+        tuple(spec.ref_columns),
+        spec.on_delete,
+        spec.on_update,
+    )
+
+
+def check_against_parent(table: Table, fk: ForeignKey, parent: Table) -> ForeignKey:
+    """Validate `fk` and return it with the parent's spelling of the column names. Raises 3734, 3780, 1822."""
+    names = []
+    for child_name, parent_name in zip(fk.columns, fk.ref_columns, strict=True):
+        child, referenced = table.column(child_name), parent.column(parent_name)
+        if referenced is None or child is None:
+            raise mysql_error(3734, parent_name, fk.name, parent.name)
+        if not are_compatible(child.type, referenced.type) or child.type.collation != referenced.type.collation:
+            raise mysql_error(3780, child.name, referenced.name, fk.name)
+        names.append(referenced.name)
+    if not any(_covers(index, names) for index in parent.indexes):
+        raise mysql_error(1822, fk.name, parent.name)
+    return replace(fk, ref_columns=tuple(names))
+
+
+def are_compatible(a: ColumnType, b: ColumnType) -> bool:
+    """Return True if a foreign key can link columns of these types, provided that their collations are equal."""
+    if a.name == "decimal" and (a.length, a.scale) != (b.length, b.scale):
+        return False
+    return {a.name, b.name} <= {"char", "varchar"} or (a.name == b.name and a.unsigned == b.unsigned)
+
+
+def _covers(index: Index, columns: Sequence[str]) -> bool:
+    """Return True if `index` starts with `columns`, in order and without prefix lengths."""
+    if index.kind != "BTREE":
+        return False
+    parts = index.parts[: len(columns)]
+    return [p.column.lower() for p in parts] == [c.lower() for c in columns] and all(p.length is None for p in parts)
+
+
+def is_child_index_missing(table: Table, fk: ForeignKey) -> bool:
+    return not any(_covers(index, fk.columns) for index in table.indexes)
+
+
+def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey, later_indexes: Collection[str]) -> Table:
+    # As in MySQL, the index of a new foreign key replaces one that an earlier foreign key has added.
+    key = KeySpec("KEY", "", [(column, None, False) for column in fk.columns])
+    table = replace(table, indexes=drop_superseded_indexes(table.indexes, key))
+    if not is_child_index_missing(table, fk):
+        return table
+    taken = [i.name for i in table.indexes]
+    requested = spec.name or spec.index_name
+    name = requested if requested and requested.lower() not in {t.lower() for t in taken} else ""
+    name = name or generate_index_name(fk.columns[0], taken)
+    index = Index(name, tuple(IndexPart(c) for c in fk.columns), generated=True)
+    # The sorts are stable, and unique indexes come first wherever they were defined.
+    indexes = sorted((*table.indexes, index), key=lambda i: i.name in later_indexes and not i.declared_unique)
+    return replace(table, indexes=sort_indexes(indexes, table.columns))
+
+
+def drop_superseded_indexes(indexes: Sequence[Index], key: KeySpec) -> tuple[Index, ...]:
+    """Drop the implicit foreign key indexes that the full-length, ascending leading parts of `key` make redundant."""
+    full_parts = [
+        None if length is not None or descending else column.lower() for column, length, descending in key.parts
+    ]
+    return tuple(
+        index
+        for index in indexes
+        if not index.generated
+        or key.kind == "FULLTEXT"
+        or full_parts[: len(index.parts)] != [column.lower() for column in index.columns]
+    )
+
+
+class ImplicitNames:
+    """Generates constraint names of the form ``<table><infix><n>``, continuing after the largest existing number."""
+
+    def __init__(self, table: Table, infix: str, existing: Iterable[str]) -> None:
+        self._prefix = table.name + infix
+        self._pattern = re.compile(re.escape(self._prefix) + r"(\d+)", re.IGNORECASE)
+        self._last = 0
+        for name in existing:
+            self.add(name)
+
+    def add(self, name: str) -> None:
+        """Record a name that is in use."""
+        numbered = self._pattern.fullmatch(name)
+        if numbered is not None:
+            self._last = max(self._last, int(numbered[1]))
+
+    def next(self) -> str:
+        return f"{self._prefix}{self._last + 1}"
+
+
+def find_covering_index(table: Table, columns: Sequence[str]) -> Index | None:
+    """Return the first index of `table` that can serve a foreign key over `columns`."""
+    return next((index for index in table.indexes if _covers(index, columns)), None)

@@ -1,0 +1,149 @@
+"""Functional key parts: each expression becomes a hidden generated column, which the key then indexes."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
+from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
+from aurora_mysql.sql.parse.ddl.array_cast import try_parse_array_cast
+from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeySpec, TableSpec
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map, strip_qualifiers
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.statements.ddl.alter_definition import apply_column_clauses
+from aurora_mysql.sql.statements.ddl.create import build_table
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.table_builder import finish_table
+from aurora_mysql.sql.type_rules.types import result_type
+
+
+def is_functional(key: KeySpec) -> bool:
+    return any(column.startswith(EXPRESSION_PREFIX) for column, _, _ in key.parts)
+
+
+def add_functional_columns(run: DdlRun, spec: TableSpec, database: Database) -> TableSpec:
+    """Return `spec` with a hidden column for each functional key part."""
+    if not any(is_functional(key) for key in spec.keys):
+        return spec
+    bare = dataclasses.replace(spec, keys=[], foreign_keys=[], checks=[])
+    for column in bare.columns:
+        if column.auto_increment:
+            bare.keys.append(KeySpec("KEY", "", [(column.name, None, False)]))
+    base = build_table(bare, database, Catalog(next_table_id=1), run.zone, fk_checked=False)
+    keys, added = extract_hidden_columns(run, base, spec.keys, [])
+    return dataclasses.replace(spec, keys=keys, columns=[*spec.columns, *added])
+
+
+def expand_functional_keys(run: DdlRun, table: Table, spec: AlterSpec) -> AlterSpec:
+    """Return `spec` with each functional key part replaced by an added hidden column."""
+    keys = [action for action in spec.actions if action.key is not None and is_functional(action.key)]
+    if not keys:
+        return spec
+    bare = apply_column_clauses(table, spec, Catalog(), run.zone).table
+    taken = [index.name for index in bare.indexes] + [a.key.name for a in spec.actions if a.key is not None]
+    # The expressions need only the columns, and the keys may not be valid before all of them are added.
+    columns = tuple(dataclasses.replace(column, auto_increment=False) for column in bare.columns)
+    base = finish_table(dataclasses.replace(bare, columns=columns, indexes=(), foreign_keys=(), checks=()))
+    expanded = dataclasses.replace(spec, actions=list(spec.actions))
+    for action in keys:
+        assert action.key is not None, "these were chosen by their keys"
+        (key,), added = extract_hidden_columns(run, base, [action.key], taken)
+        taken.append(key.name)
+        expanded.actions[expanded.actions.index(action)] = dataclasses.replace(action, key=key)
+        for column in added:
+            expanded.add("add column", column=column)
+    return expanded
+
+
+def extract_hidden_columns(
+    run: DdlRun, table: Table, keys: Sequence[KeySpec], taken: Sequence[str]
+) -> tuple[list[KeySpec], list[ColumnSpec]]:
+    """Return `keys` with expressions replaced by hidden columns, and the columns to add.
+
+    `table` has the columns that the expressions may read; `taken` lists the key names in use.
+
+    Raises:
+        MySQLError: 1054, 3756, 3757, 3762, and errors in the expression.
+    """
+    rewritten: list[KeySpec] = []
+    added: list[ColumnSpec] = []
+    used = {name.lower() for name in taken} | {k.name.lower() for k in keys if k.name}
+    for key in keys:
+        if not is_functional(key):
+            rewritten.append(key)
+            continue
+        if key.kind == "PRIMARY":
+            raise mysql_error(3756)
+        name = key.name or _find_free_name(used)
+        used.add(name.lower())
+        parts: list[tuple[str, int | None, bool]] = []
+        for number, (column, length, descending) in enumerate(key.parts):
+            if column.startswith(EXPRESSION_PREFIX):
+                hidden = _build_hidden_column(run, table, name, number, column[len(EXPRESSION_PREFIX) :])
+                added.append(hidden)
+                column = hidden.name
+            parts.append((column, length, descending))
+        rewritten.append(dataclasses.replace(key, name=name, parts=parts))
+    return rewritten, added
+
+
+def _find_free_name(used: set[str]) -> str:
+    number, name = 1, "functional_index"
+    while name in used:
+        number += 1
+        name = f"functional_index_{number}"
+    return name
+
+
+def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
+    name = f"{FUNCTIONAL_PREFIX}{key}!{number}!0"
+    expression, array_type = try_parse_array_cast(expression) or (expression, None)
+    text = canonicalize(
+        strip_qualifiers(expression, table),
+        column_name_map(table.columns),
+        lambda unknown: mysql_error(1054, unknown, "functional index"),
+    )
+    if array_type is not None:
+        infer_expression_type(run, table, text)  # This reports the errors in the expression.
+        return ColumnSpec(name, array_type, generated=text, invisible=True)
+    if text.startswith("`") and text.endswith("`") and text.count("`") == 2:
+        raise mysql_error(3762)
+    kind = infer_expression_type(run, table, text)
+    if kind.name in GEOMETRY_TYPES:
+        raise mysql_error(3760)
+    if kind.name in (
+        "tinytext",
+        "text",
+        "mediumtext",
+        "longtext",
+        "tinyblob",
+        "blob",
+        "mediumblob",
+        "longblob",
+        "json",
+    ):
+        raise mysql_error(3757)
+    return ColumnSpec(
+        name,
+        kind,
+        charset=None if kind.collation else kind.charset,  # the collation implies the character set
+        collation=kind.collation,
+        generated=text,
+        invisible=True,
+    )
+
+
+def infer_expression_type(run: DdlRun, table: Table, expression: str) -> ColumnType:
+    """Return the type of `expression` over the columns of `table`."""
+    sql = f"SELECT {expression} FROM {backtick(table.name)}"
+    catalog = Catalog(tables={(table.database, table.name): table})
+    plan_ctx = PlanContext(catalog, table.database, run.ctx, run.engine, run.services, sql, needs=RequiredPrivileges())
+    (output,) = translate_select(parse_one_mysql(sql, []), plan_ctx).outputs
+    return result_type(output.type)

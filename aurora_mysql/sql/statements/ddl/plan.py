@@ -1,0 +1,172 @@
+"""The plan of a schema statement, which is parsed once, then validated and executed against the current catalog."""
+
+from __future__ import annotations
+
+import datetime as dt
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Creation, Database, Table
+from aurora_mysql.catalog.values.zero_date import DateRules
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.parameters import statement_time
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+
+SYSTEM_SCHEMAS = {"information_schema", "mysql", "performance_schema", "sys"}
+
+
+@dataclass
+class DdlRun:
+    """The context of one execution of a schema statement."""
+
+    ctx: SessionContext
+    engine: Engine
+    services: InstanceServices
+    database: str
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.engine.catalog_of(self.ctx)
+
+    def resolve_schema(self, name: str) -> str:
+        """Return `name`, or the current database if it is empty. Raises 1046 if there is neither."""
+        if not name and not self.database:
+            raise mysql_error(1046)
+        return name or self.database
+
+    def get_writable_schema(self, name: str) -> Database:
+        """Return the database in which to create or change an object. Raises 1049; 1044 or 3552 for system schemas."""
+        schema = self.resolve_schema(name)
+        if schema.lower() == "information_schema":
+            raise mysql_error(1044, self.ctx.user.user, self.ctx.user.host, "information_schema")
+        if schema.lower() in SYSTEM_SCHEMAS:
+            raise mysql_error(3552, schema.lower())
+        database = self.catalog.databases.get(schema)
+        if database is None:
+            raise mysql_error(1049, schema)
+        return database
+
+    def get_table(self, database: str, name: str) -> Table:
+        """Return the base table. Raises 1046, 1049, 1146, or 1347 for a view."""
+        schema = self.get_writable_schema(database).name
+        table = self.catalog.table(schema, name)
+        if table is None:
+            if (schema, name) in self.catalog.views:
+                raise mysql_error(1347, schema, name, "BASE TABLE")
+            raise mysql_error(1146, schema, name)
+        return table
+
+    @property
+    def foreign_key_checks(self) -> bool:
+        value = self.ctx.variables.get("foreign_key_checks", 1)
+        return str(value).upper() not in ("0", "OFF", "FALSE")
+
+    @property
+    def strict(self) -> bool:
+        return self.ctx.settings.strict
+
+    @property
+    def zone(self) -> dt.tzinfo:
+        """Return the session's time zone."""
+        return self.ctx.settings.tzinfo
+
+    @property
+    def dates(self) -> DateRules:
+        """The date validation rules of the session's sql_mode."""
+        return self.ctx.settings.date_rules
+
+    def refuse_read_only(self) -> None:
+        """Raise 1792 in a read-only session. A read-only transaction has ended with the implicit commit."""
+        if self.services.variables.get("transaction_read_only", self.ctx):
+            raise mysql_error(1792)
+
+    @asynccontextmanager
+    async def lock_schema(
+        self,
+        *databases: str,
+        tables: Sequence[tuple[str, str]] = (),
+        new_names: Collection[tuple[str, str]] = (),
+    ) -> AsyncIterator[None]:
+        """Keep other sessions from changing `catalog`, and from using the tables that have the names in `tables`.
+
+        It first waits for a DROP DATABASE of `databases`, and for the statements that are creating `new_names`. The
+        catalog may change during the waits, so a statement reads it only inside the block.
+        """
+        engine, ctx = self.engine, self.ctx
+        async with (
+            reserve_names(engine, ctx, [self.resolve_schema(name) for name in databases], new_names),
+            engine.with_names_exclusive(ctx, tables, ())
+            if ctx.draft is None
+            else engine.with_table_exclusive(ctx, [table for name in tables if (table := self.catalog.table(*name))]),
+        ):
+            yield
+
+    async def commit(
+        self,
+        delta: CatalogDelta,
+        statements: Sequence[str] = (),
+        lock: Sequence[Table] = (),
+        changes: Sequence[TableChange] = (),
+    ) -> None:
+        """Commit a change. Since it read the definitions behind `delta`, the caller has held the locks on them."""
+        self.refuse_read_only()
+        ctx = self.ctx
+        delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)
+        if ctx.draft is None:
+            await self.engine.commit_schema(ctx, delta, statements, lock=lock, changes=changes)
+        else:
+            await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=statement_time(ctx))
+
+
+Action = Callable[[DdlRun], Awaitable[Result]]
+
+
+class DdlPlan:
+    """The `Plan` of a schema statement, which runs `action`."""
+
+    columns: list[ResultColumn] | None = None
+    writes = True
+    is_ddl = True
+    needs_transaction = False
+    cacheable = False
+
+    def __init__(self, plan_ctx: PlanContext, action: Action, *, commits: bool = True) -> None:
+        """With `commits` False the statement changes only the session: it runs on readers and does not commit."""
+        self.is_ddl = self.writes = commits
+        self._engine, self._services, self._database = plan_ctx.engine, plan_ctx.services, plan_ctx.database
+        self._action = action
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        run = DdlRun(ctx, self._engine, self._services, self._database)
+        if self.writes and not ctx.temporary.tables:  # otherwise the statement may change only a temporary table
+            run.refuse_read_only()
+        return await self._action(run)
+
+
+async def ok_with_note(run: DdlRun, errno: int, *args: object) -> Ok:
+    """Report error `errno` as a note and return OK."""
+    run.ctx.warn("Note", errno, mysql_error(errno, *args).message)
+    return Ok(warnings=1)
+
+
+def capture_creation(run: DdlRun, definer: str, database: str) -> Creation:
+    """Capture the session settings that are stored with a new program."""
+    now_us = time.time_ns() // 1000
+    return Creation(
+        definer,
+        str(run.ctx.settings.sql_mode),
+        str(run.services.variables.get("character_set_client", run.ctx)),
+        run.ctx.settings.collation_connection,
+        run.engine.catalog.databases[database].collation,
+        now_us,
+        now_us,
+    )

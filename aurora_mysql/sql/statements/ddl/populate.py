@@ -1,0 +1,222 @@
+"""Build the rows of a table that does not exist yet, in session memory, using INSERT's code path.
+
+CREATE TABLE ... SELECT and rebuilds that compute values log these rows together with the definition, so the change is
+atomic for other sessions and for crash recovery.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from aurora_mysql.catalog.model import Column, Index, Table
+from aurora_mysql.engine.rows.changes import insertion
+from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
+from aurora_mysql.engine.transaction.bulk_rows import prepare_initial_rows
+from aurora_mysql.engine.transaction.queries import convert_to_rows
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import collect_rows
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.bind.output import OutputColumn
+from aurora_mysql.sql.bind.select import describe_query
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.parameters import diagnostics
+from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
+from aurora_mysql.sql.run.row_query import through_duckdb
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.dml.insert import InsertPlan
+from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
+from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
+
+#: A key that no real table can have.
+_SCRATCH_KEY = ("#", "#filling")
+
+
+@asynccontextmanager
+async def open_scratch_table(run: DdlRun, table: Table) -> AsyncIterator[TemporaryRows]:
+    """Create a temporary copy of `table`'s definition that SQL cannot name. Write to the yielded object's `table`."""
+    scratch = dataclasses.replace(table.with_new_storage(next_temporary_id()), temporary=True)
+    rows = run.engine.temporary_rows(scratch)
+    temporary = run.ctx.temporary
+    temporary.add(scratch, rows, run.engine.forget_table, key=_SCRATCH_KEY)
+    try:
+        yield rows
+    finally:
+        temporary.remove(_SCRATCH_KEY)
+
+
+def to_table_changes(rows: TemporaryRows, columns: ColumnRows | None, table: Table) -> list[TableChange]:
+    """Return the changes that insert `columns`, or else `rows`, into the empty `table`."""
+    return insertion(table, list(rows.rows.values()) if columns is None else columns)
+
+
+@dataclass
+class SelectResult:
+    """The result of the query in CREATE TABLE ... SELECT, with values as a client would see them."""
+
+    columns: list[OutputColumn]
+    rows: list[tuple[Value, ...]] | ColumnRows
+
+
+async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> SelectResult:
+    """Run the query `text` in the session's open transaction, or else on the latest committed state.
+
+    If it `is_strict`, as a write is in strict mode, the warnings of its expressions are errors.
+
+    Raises:
+        MySQLError: the errors of a SELECT, including 1142 for a missing privilege.
+    """
+    statement = split_in_mode(text, run.ctx.settings.sql_mode)[0]
+    shape = parameterize(statement)
+    tree, _ = parse_fingerprint(shape, statement.text)
+    engine, ctx = run.engine, run.ctx
+    plan_ctx = PlanContext(
+        ctx.overlay_temporary_tables(engine.catalog),
+        run.database,
+        ctx,
+        engine,
+        run.services,
+        statement.text,
+        shape.params,
+        needs=RequiredPrivileges(),
+    )
+    with privileges.check_after_planning(engine.catalog, ctx, plan_ctx.needs):
+        tables = plan_materialized_subqueries(tree, plan_ctx, plan_select)
+        outputs = describe_query(tree.copy(), plan_ctx)
+        # Force DuckDB, so that a large result arrives as columns.
+        plan = through_duckdb(plan_select(tree, plan_ctx))
+        if tables:
+            plan = MaterializingPlan(tables, plan)
+    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
+    diagnostics(ctx).strict = is_strict
+    try:
+        reading = ctx.transaction or transaction
+        if isinstance(plan, SelectPlan):
+            result: Any = await plan.run_columns(ctx, reading, shape.params)
+        else:
+            result = await plan.run(ctx, reading, shape.params)
+        if isinstance(result, ColumnRows):
+            rows: Any = result
+        elif isinstance(result.rows, list):
+            rows = [tuple(row) for row in result.rows]
+        else:
+            rows = [tuple(row) for row in await collect_rows(reading, result.rows)]
+    finally:
+        diagnostics(ctx).strict = False
+        await transaction.rollback()
+    return SelectResult(outputs, rows)
+
+
+def add_selected_columns(spec: TableSpec, selected: SelectResult) -> TableSpec:
+    """Return `spec` with the query's columns last. A declared column of the same name supplies the definition."""
+    declared = {c.name.lower(): c for c in spec.columns}
+    from_select = []
+    primary = {part[0].lower() for key in spec.keys if key.kind == "PRIMARY" for part in key.parts}
+    for output in selected.columns:
+        defined = declared.pop(output.name.lower(), None)
+        from_select.append(
+            defined or _to_column_spec(output, nullable=output.nullable and output.name.lower() not in primary)
+        )
+    return dataclasses.replace(spec, columns=[*declared.values(), *from_select])
+
+
+def _to_column_spec(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
+    column = output.column
+    if column is None or output.table is None:
+        kind = output.stored_type
+        spec = ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation, nullable=nullable)
+        is_required = output.view_column is not None and bool(output.view_column.flags & NO_DEFAULT_VALUE)
+        if not nullable and not is_required and (output.type.numeric or kind.name in ("varchar", "varbinary")):
+            spec.default, spec.default_kind = "0" if output.type.numeric else "''", "literal"
+        return spec
+    spec = ColumnSpec(
+        output.name,
+        column.type,
+        charset=column.type.charset,
+        collation=column.type.collation,
+        nullable=nullable,
+        comment=column.comment,
+        on_update=column.on_update,
+    )
+    if column.default is not None:
+        spec.default = column.default
+        is_now = is_current_timestamp(column.default)
+        spec.default_kind = "literal" if not column.default_is_expr else "now" if is_now else "expression"
+    elif column.default_dropped:
+        spec.default_kind = "dropped"
+    elif column.auto_increment:
+        spec.default, spec.default_kind = "0", "literal"
+    return spec
+
+
+async def insert_selected(
+    run: DdlRun, spec: TableSpec, rows: TemporaryRows, selected: SelectResult, *, columns: bool = False
+) -> tuple[Ok, ColumnRows | None]:
+    """Insert the query's rows into the in-memory table, or with `columns` possibly return them as columns."""
+    engine, ctx = run.engine, run.ctx
+    table = rows.table
+    plan_ctx = PlanContext(
+        engine.catalog, run.database, ctx, engine, run.services, spec.select, needs=RequiredPrivileges()
+    )
+    targets: list[Column] = []
+    for output in selected.columns:
+        column = table.column(output.name)
+        assert column is not None, "the table was made from these columns"
+        targets.append(column)
+    plan = InsertPlan(table, targets, plan_ctx, replace=spec.replace_rows, ignore=spec.ignore_rows)
+    plan.query = _ConstantRows(selected.rows)
+    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
+    captured: list[ColumnRows] = []
+
+    async def keep(table: Table, rows: ColumnRows, unique: Sequence[Index]) -> bool:
+        # Take all rows or none, because the row path would not check for duplicates against these.
+        if not columns or len(rows) < len(selected.rows):
+            return False
+        accepted = await prepare_initial_rows(transaction, table, rows, unique)
+        captured.extend([] if accepted is None else [accepted])
+        return accepted is not None
+
+    plan.put_columns = keep
+    try:
+        result = await plan.run(ctx, transaction, ())
+        await transaction.commit()
+    finally:
+        await transaction.rollback()
+    assert isinstance(result, Ok)
+    return result, captured[0] if captured else None
+
+
+class _ConstantRows:
+    """A `Plan` that returns precomputed rows."""
+
+    columns: list[ResultColumn] | None = None
+    writes = False
+    is_ddl = False
+    needs_transaction = True
+    cacheable = False
+
+    def __init__(self, rows: list[tuple[Value, ...]] | ColumnRows) -> None:
+        self._rows = rows
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
+        assert tx is not None
+        return ResultSet(
+            [], await convert_to_rows(tx, self._rows) if isinstance(self._rows, ColumnRows) else self._rows
+        )
+
+    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
+        return self._rows if isinstance(self._rows, ColumnRows) else ResultSet([], self._rows)

@@ -1,0 +1,256 @@
+"""CREATE, ALTER and DROP EVENT."""
+
+from __future__ import annotations
+
+import dataclasses
+import time
+from collections.abc import Collection
+from dataclasses import dataclass, field
+from typing import Any
+
+from aurora_mysql.catalog.model import CatalogDelta, Event
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.access.grant_rules import check_system_definer
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.parse.grammar.statements import check_expression
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import Ok, Result, Value
+from aurora_mysql.sql.routines.interpreter import Interpreter
+from aurora_mysql.sql.routines.program import event_program, remaining_body
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note
+from aurora_mysql.sql.statements.ddl.programs.event_schedule import (
+    UNITS,
+    UNSUPPORTED_UNITS,
+    is_expired,
+    parse_event_interval,
+)
+from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
+from aurora_mysql.sql.udf.temporal_text import parse_datetime
+
+_CLAUSES = ("ON", "ENABLE", "DISABLE", "COMMENT", "DO", "STARTS", "ENDS", "RENAME")
+
+
+@dataclass(slots=True)
+class EventSpec:
+    """The parsed clauses, with expressions as SQL text. `changes` holds ready values for fields of the event."""
+
+    at: str = ""
+    every: str = ""
+    unit: str = ""
+    starts: str = ""
+    ends: str = ""
+    changes: dict[str, Any] = field(default_factory=dict)
+    rename: tuple[str, str] | None = None
+
+    @property
+    def has_schedule(self) -> bool:
+        return bool(self.at or self.every)
+
+
+def plan_event(cur: TokenCursor, plan_ctx: PlanContext, operation: str, definer: str) -> Plan:
+    """Plan CREATE, ALTER or DROP EVENT, with `cur` positioned after the keyword EVENT. Raises 1064."""
+    if operation == "DROP":
+        return _plan_drop(cur, plan_ctx)
+    if_not_exists = operation == "CREATE" and cur.accept_word("IF", "NOT", "EXISTS")
+    database, name = cur.expect_name()
+    start = cur.position
+    spec = _parse_clauses(cur, alter=operation == "ALTER")
+    if operation == "ALTER" and cur.position == start:
+        raise cur.syntax_error()
+    plan_ctx.require("EVENT", database or plan_ctx.database)
+    if spec.rename is not None:
+        plan_ctx.require("EVENT", spec.rename[0] or plan_ctx.database)
+    if operation == "CREATE":
+        if not spec.has_schedule or "body" not in spec.changes:
+            raise cur.syntax_error()
+        return DdlPlan(plan_ctx, lambda run: _create(run, database, name, spec, definer, if_not_exists))
+    return DdlPlan(plan_ctx, lambda run: _alter(run, database, name, spec, definer))
+
+
+def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
+    spec = EventSpec()
+    if cur.accept_word("ON", "SCHEDULE"):
+        if cur.accept_word("AT"):
+            spec.at = _read_expression(cur, _CLAUSES)
+        else:
+            cur.expect_word("EVERY")
+            spec.every = _read_expression(cur, UNITS + UNSUPPORTED_UNITS)
+            spec.unit = cur.accept_any(*UNITS, *UNSUPPORTED_UNITS) or ""
+            if not spec.unit:
+                raise cur.syntax_error()
+            if cur.accept_word("STARTS"):
+                spec.starts = _read_expression(cur, _CLAUSES)
+            if cur.accept_word("ENDS"):
+                spec.ends = _read_expression(cur, _CLAUSES)
+    elif not alter:
+        raise cur.syntax_error()
+    if cur.accept_word("ON", "COMPLETION"):
+        spec.changes["preserve"] = not cur.accept_word("NOT")
+        cur.expect_word("PRESERVE")
+    if alter and cur.accept_word("RENAME", "TO"):
+        spec.rename = cur.expect_name()
+    if cur.accept_word("ENABLE"):
+        spec.changes["status"] = "ENABLED"
+    elif cur.accept_word("DISABLE"):
+        spec.changes["status"] = "DISABLED"
+        if cur.accept_word("ON"):
+            if cur.accept_any("SLAVE", "REPLICA") is None:
+                raise cur.syntax_error()
+            spec.changes["status"] = "SLAVESIDE_DISABLED"
+    if cur.accept_word("COMMENT"):
+        spec.changes["comment"] = cur.expect_string()
+    if cur.accept_word("DO"):
+        spec.changes["body"] = remaining_body(cur)
+    else:
+        cur.expect_end()
+    return spec
+
+
+def _read_expression(cur: TokenCursor, ends: Collection[str]) -> str:
+    """Return the SQL text up to the first of the keywords `ends` that is outside parentheses."""
+    start, depth = cur.position, 0
+    while not cur.at_end:
+        token = cur.peek()
+        assert token is not None
+        if depth == 0 and (
+            token.text == ";" or (token.kind == "word" and token.upper in ends and cur.position > start)
+        ):
+            break
+        depth += {"(": 1, ")": -1}.get(token.text, 0) if token.kind == "op" else 0
+        cur.position += 1
+    if cur.position == start:
+        raise cur.syntax_error()
+    source = cur.text_between(start, cur.position)
+    check_expression(source)
+    return source
+
+
+async def _evaluate(run: DdlRun, source: str) -> Value:
+    assert run.services.run_inner is not None
+    return await Interpreter(run.services.run_inner, run.ctx, None, {}).evaluate(source)
+
+
+async def _evaluate_time_us(run: DdlRun, source: str, clause: str) -> int:
+    """Evaluate a datetime in the session's time zone and return Unix microseconds. Raises 1525, 1543."""
+    value = await _evaluate(run, source)
+    tz = run.ctx.settings.tzinfo
+    timestamp = parse_datetime(str(value), tz) if value is not None else None
+    if timestamp is None:
+        if clause == "ENDS":
+            raise mysql_error(1543)
+        raise mysql_error(1525, clause, "NULL" if value is None else value)
+    return int(timestamp.replace(tzinfo=tz).timestamp()) * 1_000_000
+
+
+async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> dict[str, Any]:
+    """Evaluate the schedule clause into fields of the event. Raises 1235, 1525, 1542, 1543."""
+    time_zone = run.ctx.settings.time_zone
+    if spec.at:
+        at_us = await _evaluate_time_us(run, spec.at, "AT")
+        return {"at_us": at_us, "interval_value": "", "interval_unit": "", "starts_us": 0, "ends_us": 0,
+                "time_zone": time_zone}  # fmt: skip
+    value = await _evaluate(run, spec.every)
+    amount = "" if value is None else str(value)
+    parse_event_interval(amount, spec.unit)
+    # A replicated statement has the source's time in `timestamp`.
+    now_s = int(run.ctx.variables.get("timestamp") or now_us // 1_000_000)
+    starts_us = await _evaluate_time_us(run, spec.starts, "STARTS") if spec.starts else now_s * 1_000_000
+    ends_us = await _evaluate_time_us(run, spec.ends, "ENDS") if spec.ends else 0
+    if spec.ends and ends_us < starts_us:
+        raise mysql_error(1543)
+    return {"at_us": 0, "interval_value": amount, "interval_unit": spec.unit, "starts_us": starts_us,
+            "ends_us": ends_us, "time_zone": time_zone}  # fmt: skip
+
+
+async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, definer: str, if_not_exists: bool) -> Result:
+    if not _is_skipped(run, database, name, if_not_exists):
+        creation = capture_creation(run, definer, run.resolve_schema(database))
+        schedule = await _evaluate_schedule(run, spec, creation.created_us)  # it may be slow, so it precedes the lock
+        async with run.lock_schema(database):
+            if not _is_skipped(run, database, name, if_not_exists):
+                event = Event(run.resolve_schema(database), name, **spec.changes, **schedule, creation=creation)
+                return await _store_new(run, event)
+    return await ok_with_note(run, 1537, name)
+
+
+def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> bool:
+    """Return True if the name is taken and the statement has IF NOT EXISTS. Raises 1049 and 1537."""
+    is_taken = (run.get_writable_schema(database).name, check_identifier(name)) in run.engine.catalog.events
+    if is_taken and not if_not_exists:
+        raise mysql_error(1537, name)
+    return is_taken
+
+
+async def _store_new(run: DdlRun, event: Event) -> Result:
+    event_program(event, is_new=True)
+    event = _disable_if_replicated(run, event)
+    if event.status == "ENABLED" and is_expired(event, event.creation.created_us):
+        if not event.preserve:
+            return await ok_with_note(run, 1588)
+        event = dataclasses.replace(event, status="DISABLED")
+        await ok_with_note(run, 1544)
+    await run.commit(CatalogDelta(events={(event.database, event.name): event}))
+    return Ok(warnings=len(run.ctx.warnings))
+
+
+async def _alter(run: DdlRun, database: str, name: str, spec: EventSpec, definer: str) -> Result:
+    schema, now_us = run.get_writable_schema(database).name, time.time_ns() // 1000
+    schedule = await _evaluate_schedule(run, spec, now_us) if spec.has_schedule else {}
+    async with run.lock_schema(schema, (spec.rename and spec.rename[0]) or schema):
+        return await _store_altered(run, (schema, name), spec, definer, schedule, now_us)
+
+
+async def _store_altered(
+    run: DdlRun, key: tuple[str, str], spec: EventSpec, definer: str, schedule: dict[str, Any], now_us: int
+) -> Result:
+    schema, name = run.get_writable_schema(key[0]).name, key[1]
+    catalog = run.engine.catalog
+    event = catalog.events.get((schema, name))
+    if event is None:
+        raise mysql_error(1539, name)
+    check_system_definer(catalog, run.ctx, event.creation.definer)
+    if spec.rename is not None:
+        target = run.get_writable_schema(spec.rename[0] or schema).name
+        key = (target, check_identifier(spec.rename[1]))
+        if key in catalog.events:
+            raise mysql_error(1537, key[1])
+    current = capture_creation(run, definer, schema)
+    if "body" not in spec.changes:
+        current = dataclasses.replace(event.creation, definer=definer, changed_us=now_us)
+    creation = dataclasses.replace(current, created_us=event.creation.created_us, changed_us=now_us)
+    changed = dataclasses.replace(event, database=key[0], name=key[1], **spec.changes, **schedule, creation=creation)
+    event_program(changed, is_new="body" in spec.changes)
+    changed = _disable_if_replicated(run, changed)
+    if spec.has_schedule and changed.status == "ENABLED" and is_expired(changed, now_us):
+        if not changed.preserve:
+            raise mysql_error(1589)
+        changed = dataclasses.replace(changed, status="DISABLED")
+        await ok_with_note(run, 1544)
+    await run.commit(CatalogDelta(events={(schema, name): None, key: changed}))
+    return Ok(warnings=len(run.ctx.warnings))
+
+
+def _disable_if_replicated(run: DdlRun, event: Event) -> Event:
+    """Keep the scheduler from running an event of a replication source, whose effects arrive as rows."""
+    is_replicated = run.ctx.origin_server_id and event.status == "ENABLED"
+    return dataclasses.replace(event, status="SLAVESIDE_DISABLED") if is_replicated else event
+
+
+def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    if_exists = cur.accept_word("IF", "EXISTS")
+    database, name = cur.expect_name()
+    cur.expect_end()
+    plan_ctx.require("EVENT", database or plan_ctx.database)
+
+    async def drop(run: DdlRun) -> Result:
+        key = (run.resolve_schema(database), name)
+        async with run.lock_schema():
+            if key not in run.engine.catalog.events:
+                if not if_exists:
+                    raise mysql_error(1539, name)
+                return await ok_with_note(run, 1305, "Event", name)
+            check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
+            await run.commit(CatalogDelta(events={key: None}))
+        return Ok()
+
+    return DdlPlan(plan_ctx, drop)

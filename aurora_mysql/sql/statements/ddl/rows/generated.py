@@ -1,0 +1,129 @@
+"""Compute generated columns and validate constraints for a table's existing rows during ALTER TABLE.
+
+VIRTUAL and STORED columns are both physically stored, so reads need no special handling; they differ only in the
+catalog.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.model import Catalog, Check, Column, ColumnType, Index, IndexPart, Table
+from aurora_mysql.catalog.values.converters import converter
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.populate import open_scratch_table
+from aurora_mysql.sql.type_rules.truth import is_true
+
+_ROW_NUMBER = "#n"
+
+
+def list_generated_positions(table: Table) -> list[int]:
+    """Return the positions of the generated columns, in evaluation order."""
+    return [position for position, column in enumerate(table.columns) if column.generated is not None]
+
+
+def _add_row_number(table: Table) -> Table:
+    """Return `table` with a trailing row number column as its primary key."""
+    columns = (
+        *(dataclasses.replace(c, auto_increment=False) for c in table.columns),
+        Column(_ROW_NUMBER, ColumnType("bigint"), nullable=False),
+    )
+    indexes = (Index("PRIMARY", (IndexPart(_ROW_NUMBER),), unique=True),)
+    return dataclasses.replace(table, columns=columns, indexes=indexes, foreign_keys=(), checks=())
+
+
+async def evaluate(
+    run: DdlRun, table: Table, rows: Sequence[Row], expressions: Sequence[str], targets: Sequence[Column] = ()
+) -> list[tuple[Value, ...]]:
+    """Evaluate `expressions` (SQL text) for each storage row of `table`, adapted to the `targets` columns if given."""
+    engine, ctx = run.engine, run.ctx
+    width = len(table.columns)
+    async with open_scratch_table(run, _add_row_number(table)) as memory:
+        numbered = await asyncio.to_thread(lambda: [(*row[:width], n) for n, row in enumerate(rows)])
+        await ctx.temporary.apply([TableChange(memory.table.id, upserts=numbered)])
+        await clear_in_slices(numbered)
+        catalog = Catalog(tables={(memory.table.database, memory.table.name): memory.table})
+        sql = f"SELECT {', '.join(expressions)} FROM {backtick(memory.table.name)} ORDER BY `{_ROW_NUMBER}`"
+        plan_ctx = PlanContext(
+            catalog, memory.table.database, ctx, engine, run.services, sql, needs=RequiredPrivileges()
+        )
+        query = parse_one_mysql(sql, [])
+        allow_old_syntax(query)
+        for item, target in zip(list(query.expressions), targets, strict=False):
+            item.replace(for_column(item, target, table))
+        select = translate_select(query, plan_ctx)
+        transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
+        try:
+            values = bind_sources(select.sources, ctx, None, [])
+            result = await run_query(transaction, select.sql, values, tables=select.tables)
+        finally:
+            await transaction.rollback()
+        await clear_in_slices(memory.rows)
+    return await asyncio.to_thread(_replace_booleans, result.rows)
+
+
+def _replace_booleans(rows: Sequence[Row]) -> list[tuple[Value, ...]]:
+    return [tuple(int(v) if isinstance(v, bool) else v for v in row) for row in rows]
+
+
+async def fill_generated(
+    run: DdlRun, table: Table, rows: Sequence[Row], *, rows_before: int, before: int | None = None
+) -> list[Row]:
+    """Return `rows` with the generated columns computed: all of them, or those `before` a position.
+
+    `rows_before` is added to the row numbers in messages.
+
+    Raises:
+        MySQLError: 1048 and conversion errors.
+    """
+    filled = list(rows)
+    for position in list_generated_positions(table):
+        if before is not None and position >= before:
+            break
+        column = table.columns[position]
+        assert column.generated is not None, "only generated columns are asked for"
+        values = await evaluate(run, table, filled, [column.generated], [column])
+        await asyncio.to_thread(_store_values, run, table, position, values, filled, rows_before)
+    return filled
+
+
+def _store_values(
+    run: DdlRun, table: Table, position: int, values: Sequence[Row], rows: list[Row], rows_before: int
+) -> None:
+    """Convert `values`, and put them into one column of `rows`."""
+    column = table.columns[position]
+    convert = converter(column, strict=run.strict, zone=run.ctx.settings.tzinfo, table=table.name, dates=run.dates)
+    for at, (row, (value,)) in enumerate(zip(rows, values, strict=True)):
+        if value is None and not column.nullable:
+            raise mysql_error(1048, column.name)
+        stored = None if value is None else convert(value, rows_before + at + 1, run.ctx.warn)
+        rows[at] = (*row[:position], stored, *row[position + 1 :])
+
+
+async def validate_checks(run: DdlRun, table: Table, checks: Sequence[Check], rows: Sequence[Row]) -> None:
+    """Raise 3819 if a row violates one of `checks`."""
+    enforced = [check for check in checks if check.enforced]
+    if not enforced or not rows:
+        return
+    time_slice = TimeSlice(run.ctx)
+    for row in await evaluate(run, table, rows, [f"({check.expression})" for check in enforced]):
+        if time_slice.is_over():
+            await time_slice.yield_now()
+        for check, value in zip(enforced, row, strict=True):
+            if value is not None and not is_true(value):
+                raise mysql_error(3819, check.name)

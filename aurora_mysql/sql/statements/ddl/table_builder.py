@@ -1,0 +1,448 @@
+"""Build valid columns, indexes and tables from parsed definitions, with MySQL's rules, implicit names and errors."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from decimal import Decimal
+
+from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
+from aurora_mysql.catalog.duckdb_schema import collation_key_columns
+from aurora_mysql.catalog.model import (
+    COLLATION_KEY_PREFIX,
+    FUNCTIONAL_PREFIX,
+    HIDDEN_KEY,
+    MULTI_VALUED,
+    UNIQUE_MULTI_VALUED,
+    Check,
+    Column,
+    ColumnType,
+    Index,
+    IndexPart,
+    Table,
+)
+from aurora_mysql.catalog.timestamp_default import format_default
+from aurora_mysql.catalog.type_names import CHARACTER_TYPES, GEOMETRY_TYPES
+from aurora_mysql.catalog.values.converters import converter, to_text
+from aurora_mysql.catalog.values.multi_valued import is_multi_valued
+from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
+from aurora_mysql.catalog.values.zero_date import ANY_DATE
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.sql.parse.ddl.columns import quote_string
+from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, KeySpec
+from aurora_mysql.sql.parse.ddl.stored_expressions import (
+    canonicalize,
+    column_name_map,
+    is_current_timestamp,
+    strip_qualifiers,
+)
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
+from aurora_mysql.sql.statements.ddl.expression_checks import check_builtin_calls, check_deterministic, check_generated
+from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.spatial_indexes import check_spatial_indexes, is_spatial_key
+
+MAX_KEY_BYTES = 3072
+MAX_COLUMNS = 1017
+MAX_ROW_BYTES = 65535
+
+_BLOBS = {"tinytext", "text", "mediumtext", "longtext", "tinyblob", "blob", "mediumblob", "longblob"}
+_STRINGS = _BLOBS | {"char", "varchar", "binary", "varbinary"}
+_AUTO_INCREMENT_TYPES = {"tinyint", "smallint", "mediumint", "int", "bigint", "float", "double"}
+_TYPE_BYTES = {
+    "tinyint": 1, "smallint": 2, "mediumint": 3, "int": 4, "bigint": 8, "float": 4, "double": 8, "year": 1, "date": 3,
+    "time": 3, "datetime": 5, "timestamp": 4, "bit": 8, "enum": 2, "set": 8, "json": 12,
+}  # fmt: skip
+
+
+def check_identifier(name: str, errno: int = 1103) -> str:
+    """Return `name` if valid. Raises 1059 if too long, else `errno`: 1102 (database), 1103 (table), 1166 (column)."""
+    if len(name) > 64:
+        raise mysql_error(1059, name)
+    if not name or name.endswith(" ") or "\0" in name:
+        raise mysql_error(errno, name)
+    return name
+
+
+def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzinfo, *, primary: bool = False) -> Column:
+    """Build one column. `primary` marks a primary key part, which is NOT NULL (1171 if declared NULL)."""
+    name = check_identifier(spec.name, 1166)
+    if name.lower() == HIDDEN_KEY:
+        raise mysql_error(1166, name)
+    column_type = _resolve_type(spec, table_charset)
+    if column_type.name in ("enum", "set"):
+        check_members(name, column_type)
+    if (primary or spec.primary) and spec.nullable is True:
+        raise mysql_error(1171)
+    nullable = not (spec.nullable is False or primary or spec.primary or spec.auto_increment)
+    if spec.auto_increment and column_type.name not in _AUTO_INCREMENT_TYPES:
+        raise mysql_error(1063, name)
+    if spec.on_update is not None and column_type.name not in ("datetime", "timestamp"):
+        raise mysql_error(1294, name)
+    if spec.generated is not None:
+        for clause, is_present in (
+            ("DEFAULT", spec.default_kind),
+            ("AUTO_INCREMENT", spec.auto_increment),
+            ("ON UPDATE", spec.on_update),
+        ):
+            if is_present:
+                raise mysql_error(1221, clause, "generated column")
+        check_deterministic(spec.generated, name)
+        if spec.primary and not spec.generated_stored:
+            raise mysql_error(3106, "Defining a virtual generated column as primary key")
+    column = Column(
+        name,
+        column_type,
+        nullable=nullable,
+        auto_increment=spec.auto_increment,
+        on_update=spec.on_update,
+        comment=spec.comment,
+        invisible=spec.invisible,
+        generated=spec.generated,
+        generated_stored=spec.generated_stored,
+    )
+    return apply_default(column, spec.default_kind, spec.default, zone)
+
+
+def check_members(name: str, column_type: ColumnType) -> None:
+    """Raise 1291 if an ENUM or SET repeats a member. Letter case matters unless the collation ignores it."""
+    ignores_case = (column_type.collation or "").endswith("_ci")
+    seen = set()
+    for member in column_type.values:
+        key = member.lower() if ignores_case else member
+        if key in seen:
+            raise mysql_error(1291, name, member, column_type.name.upper())
+        seen.add(key)
+
+
+def apply_default(column: Column, kind: str, text: str, zone: dt.tzinfo) -> Column:
+    """Return `column` with its default checked and in the catalog's form. `zone` is the session's time zone."""
+    name = column.name
+    if kind == "":
+        return replace(column, default=None, default_is_expr=False)
+    if kind == "dropped":
+        return column.with_default_dropped(True)
+    if kind == "null":
+        if not column.nullable:
+            raise mysql_error(1067, name)
+        return replace(column, default=None, default_is_expr=False)
+    if column.auto_increment:
+        raise mysql_error(1067, name)
+    if kind == "expression" and is_current_timestamp(text):
+        # In parentheses it is an ordinary expression default, which any column type may have.
+        text = "now" + (text[len("CURRENT_TIMESTAMP") :].strip() or "()")
+    if kind in ("now", "expression"):
+        return replace(column, default=text, default_is_expr=True)
+    if column.type.name in _BLOBS or column.type.name == "json" or column.type.name in GEOMETRY_TYPES:
+        raise mysql_error(1101, name)
+    return replace(column, default=_normalize_default(column, text, zone), default_is_expr=False)
+
+
+def keep_text_defaults(run: DdlRun, specs: Iterable[ColumnSpec]) -> None:
+    """Without strict mode, turn literal defaults of TEXT, BLOB and JSON columns into expressions, with a warning.
+
+    MariaDB dumps contain such defaults. MySQL would drop them, but accepts them as expressions.
+    """
+    for spec in specs if not run.strict else ():
+        if spec.default_kind == "literal" and (spec.type.name in _BLOBS or spec.type.name == "json"):
+            spec.default_kind = "expression"
+            run.ctx.warn("Warning", 1101, mysql_error(1101, spec.name).message)
+
+
+def refuse_zero_defaults(run: DdlRun, columns: Iterable[Column]) -> None:
+    """Raise 1067 if one of `columns` has a zero date default that sql_mode forbids."""
+    for column in columns if run.strict else ():
+        if column.type.name in ("date", "datetime", "timestamp") and column.default and not column.default_is_expr:
+            try:
+                converter(column, strict=True, dates=run.dates)(column.default.strip("'"), 1, lambda *_: None)
+            except MySQLError:
+                raise mysql_error(1067, column.name) from None
+
+
+def _normalize_default(column: Column, text: str, zone: dt.tzinfo) -> str:
+    token = tokenize(text.lstrip("-"))[0]
+    value = token.value
+    if text.startswith("-"):
+        value = value.copy_negate() if isinstance(value, Decimal) and value else -value
+    elif token.kind == "bit" and column.type.name in _STRINGS:
+        value = value.to_bytes((len(token.text[2:].rstrip("'")) + 7) // 8, "big")
+    problems: list[int] = []
+    try:
+        # `refuse_zero_defaults` checks zero dates, and only for the columns that a statement defines.
+        convert = converter(column, strict=True, zone=zone, dates=ANY_DATE)
+        stored = convert(value, 1, lambda level, errno, message: problems.append(errno))
+    except MySQLError as error:
+        raise mysql_error(1067, column.name) from error
+    if problems and column.type.name in ("char", "varchar"):
+        raise mysql_error(1067, column.name)
+    kind = column.type.name
+    if kind == "bit":
+        return f"b'{stored:b}'"
+    if kind in ("binary", "varbinary"):
+        try:
+            return quote_string((value if isinstance(value, bytes) else stored).decode())
+        except (UnicodeDecodeError, AttributeError):
+            return quote_string(value) if isinstance(value, str) else "0x" + value.hex()
+    if kind in ("float", "double") and column.type.scale is not None:
+        return f"{stored:.{column.type.scale}f}"
+    if kind in _AUTO_INCREMENT_TYPES or kind in ("decimal", "year"):
+        return to_text(stored) if kind != "year" else f"{stored:04d}"
+    if kind == "timestamp" and isinstance(stored, dt.datetime):
+        return format_default(stored, column.type.scale or 0, zone)
+    if kind in ("datetime", "timestamp", "time"):
+        scale = column.type.scale or 0
+        formatted = to_text(stored)
+        seconds_part, _, fraction = formatted.partition(".")
+        return quote_string(seconds_part + ("." + fraction.ljust(6, "0")[:scale] if scale else ""))
+    return quote_string(to_text(stored))
+
+
+def choose_text_type(size_bytes: int) -> str:
+    """Return the smallest TEXT type that holds `size_bytes`."""
+    return next((name for name in ("tinytext", "text", "mediumtext") if size_bytes <= TEXT_BYTES[name]), "longtext")
+
+
+def _resolve_type(spec: ColumnSpec, table_charset: tuple[str, str]) -> ColumnType:
+    column_type = spec.type
+    name = column_type.name
+    if name not in CHARACTER_TYPES:
+        if name == "varbinary" and (column_type.length is None or column_type.length > MAX_ROW_BYTES):
+            raise mysql_error(1074, spec.name, MAX_ROW_BYTES)
+        return column_type
+    charset, collation = resolve(spec.charset, None if spec.binary_collation else spec.collation, table_charset)
+    if spec.binary_collation:
+        collation = f"{charset}_bin"
+    if spec.text_chars:
+        name = choose_text_type(spec.text_chars * CHARSETS[charset].max_bytes)
+        column_type = replace(column_type, name=name)
+    if charset == "binary":
+        # CHAR(n) CHARACTER SET binary is BINARY(n), and so on.
+        binary = {"char": "binary", "varchar": "varbinary"}.get(name, name.replace("text", "blob"))
+        return replace(column_type, name=binary, charset=None, collation=None)
+    if name == "varchar":
+        if column_type.length is None:
+            raise mysql_error(1064, spec.name, 1)
+        max_length = MAX_ROW_BYTES // CHARSETS[charset].max_bytes
+        if column_type.length > max_length:
+            raise mysql_error(1074, spec.name, max_length)
+    return replace(column_type, charset=charset, collation=collation)
+
+
+def build_index(key: KeySpec, columns: Sequence[Column], taken: Sequence[str]) -> Index:
+    """Build an index over `columns`. A generated name avoids those in `taken`."""
+    is_spatial = is_spatial_key(key, columns)
+    by_name = {c.name.lower(): c for c in columns}
+    if len(key.parts) > 16:
+        raise mysql_error(1070, 16)
+    parts: list[IndexPart] = []
+    total = 0
+    for name, length, descending in key.parts:
+        column = by_name.get(name.lower())
+        if column is None or column.name == HIDDEN_KEY:
+            raise mysql_error(1072, name)
+        if any(p.column.lower() == name.lower() for p in parts):
+            raise mysql_error(1060, column.name)
+        if key.kind == "FULLTEXT":
+            if column.type.name not in CHARACTER_TYPES - {"enum", "set"}:
+                raise mysql_error(1283, column.name)
+            parts.append(IndexPart(column.name))
+            continue
+        part, size = (IndexPart(column.name), 0) if is_spatial else _build_index_part(column, length, descending)
+        if size > MAX_KEY_BYTES:
+            raise mysql_error(1071, MAX_KEY_BYTES)
+        parts.append(part)
+        total += size
+    if total > MAX_KEY_BYTES:
+        raise mysql_error(1071, MAX_KEY_BYTES)
+    if key.kind == "PRIMARY":
+        return Index("PRIMARY", tuple(parts), unique=True, comment=key.comment)
+    name = key.name or generate_index_name(parts[0].column, taken)
+    if len(name) > 64:
+        raise mysql_error(1059, name)
+    if name.upper() == "PRIMARY":
+        raise mysql_error(1280, name)
+    if arrays := sum(is_multi_valued(by_name[part.column.lower()].type) for part in parts):
+        if arrays > 1:
+            raise unsupported("more than one multi-valued key part per index")
+        array_kind = UNIQUE_MULTI_VALUED if key.kind == "UNIQUE" else MULTI_VALUED
+        return Index(name, tuple(parts), False, array_kind, key.comment, key.visible)
+    kind = "SPATIAL" if is_spatial else "FULLTEXT" if key.kind == "FULLTEXT" else "BTREE"
+    return Index(name, tuple(parts), key.kind == "UNIQUE", kind, key.comment, key.visible, parser=key.parser)
+
+
+def generate_index_name(column: str, taken: Sequence[str]) -> str:
+    """Return the first of `column`, `column`_2, `column`_3, ... that is not in `taken`."""
+    used = {t.lower() for t in taken}
+    if column.lower() not in used and column.upper() != "PRIMARY":
+        return column
+    number = 2
+    while f"{column}_{number}".lower() in used:
+        number += 1
+    return f"{column}_{number}"
+
+
+def _build_index_part(column: Column, length: int | None, descending: bool) -> tuple[IndexPart, int]:
+    kind = column.type.name
+    width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
+    if is_multi_valued(column.type):
+        if descending:
+            raise mysql_error(1221, "multi-valued index", "explicit index order")
+        return IndexPart(column.name), 0
+    if kind == "json":
+        raise mysql_error(3152, column.name)
+    if length is not None and length != _fixed_key_bytes(column.type):
+        if kind not in _STRINGS or length == 0:
+            raise mysql_error(1089)
+        declared = column.type.length if kind not in _BLOBS else None
+        if declared is not None:
+            if length > declared:
+                raise mysql_error(1089)
+            if length == declared:
+                length = None
+        if length is not None:
+            return IndexPart(column.name, length, descending), length * width
+    if kind in _BLOBS:
+        raise mysql_error(1170, column.name)
+    if kind in ("char", "varchar", "binary", "varbinary"):
+        return IndexPart(column.name, None, descending), (column.type.length or 1) * width
+    return IndexPart(column.name, None, descending), storage_bytes(column)
+
+
+def _fixed_key_bytes(column_type: ColumnType) -> int | None:
+    """Return MySQL's size of a numeric or temporal type. A key prefix of exactly this length is ignored."""
+    kind, scale = column_type.name, column_type.scale or 0
+    if kind == "decimal":
+        # Each side of the point takes four bytes for nine digits, and one byte for two further digits.
+        sides = ((column_type.length or 10) - scale, scale)
+        return sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in sides)
+    if kind == "bit":
+        return ((column_type.length or 1) + 7) // 8
+    if kind in ("time", "datetime", "timestamp"):
+        return _TYPE_BYTES[kind] + (scale + 1) // 2
+    return None if kind in ("enum", "set") else _TYPE_BYTES.get(kind)
+
+
+def adapt_index(index: Index, column: Column) -> Index:
+    """Adapt `index` to the new type of `column`, dropping an obsolete prefix length. Raises 1170, 3152."""
+    if index.kind in ("FULLTEXT", "SPATIAL"):
+        return index
+
+    def adapt_part(part: IndexPart) -> IndexPart:
+        if part.column.lower() != column.name.lower():
+            return part
+        max_length = column.type.length if column.type.name not in _BLOBS else None
+        keeps_prefix = column.type.name in _STRINGS and (part.length or 0) < (max_length or MAX_ROW_BYTES)
+        return _build_index_part(column, part.length if keeps_prefix else None, part.descending)[0]
+
+    return replace(index, parts=tuple(map(adapt_part, index.parts)))
+
+
+def storage_bytes(column: Column) -> int:
+    """Return the bytes that the column counts against MySQL's row size limit."""
+    kind = column.type.name
+    if kind in _BLOBS or kind in GEOMETRY_TYPES:
+        return 12
+    if kind == "decimal":
+        return (column.type.length or 10) // 2 + 2
+    if kind in ("char", "varchar", "binary", "varbinary"):
+        width = CHARSETS[column.type.charset].max_bytes if column.type.charset in CHARSETS else 1
+        size = (column.type.length or 0) * width
+        return size + (0 if kind in ("char", "binary") else 1 if size < 256 else 2)
+    return _TYPE_BYTES.get(kind, 8)
+
+
+def sort_indexes(indexes: Sequence[Index], columns: Sequence[Column]) -> tuple[Index, ...]:
+    """Sort indexes as MySQL does: PRIMARY, unique NOT NULL, other unique, non-unique, full-text."""
+    nullable = {c.name.lower() for c in columns if c.nullable}
+
+    def rank(index: Index) -> int:
+        if index.name == "PRIMARY":
+            return 0
+        if index.declared_unique:
+            return 2 if any(c.lower() in nullable for c in index.columns) else 1
+        return 4 if index.kind == "FULLTEXT" else 3
+
+    return tuple(sorted(indexes, key=rank))
+
+
+def build_check(spec: CheckSpec, name: str, columns: Mapping[str, str]) -> Check:
+    """Build a CHECK constraint. Raises 3820 for a column not in `columns`, 3814 for a stored function."""
+    expression = canonicalize(spec.expression, columns, lambda column_name: mysql_error(3820, name, column_name))
+    check_builtin_calls(expression, 3814, name)
+    return Check(name, expression, spec.enforced)
+
+
+def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, ...]:
+    """Return `columns` with their generation and default expressions normalized and validated.
+
+    Raises:
+        MySQLError: 1054, 3102, 3107, 3109, 3772.
+    """
+
+    def unknown(name: str) -> MySQLError:
+        return mysql_error(1054, name, "generated column function")
+
+    finished = []
+    names = column_name_map(columns)
+    for column in columns:
+        if column.generated is not None:
+            column = replace(column, generated=canonicalize(strip_qualifiers(column.generated, table), names, unknown))
+        elif column.default_is_expr and not is_current_timestamp(column.default):
+            column = replace(
+                column,
+                default=canonicalize(
+                    strip_qualifiers(column.default or "", table),
+                    names,
+                    lambda name: mysql_error(1054, name, "default value expression"),
+                ),
+            )
+        finished.append(column)
+    check_generated(finished)
+    return tuple(finished)
+
+
+def finish_table(table: Table) -> Table:
+    """Run the table-level checks, sort the indexes, and add the hidden key if the table needs one.
+
+    Raises:
+        MySQLError: 1113, 1117, 1118, 1060, 1061, 1068, 1069, 1075.
+    """
+    columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
+    if not columns:
+        raise mysql_error(1113)
+    if len(columns) > MAX_COLUMNS:
+        raise mysql_error(1117)
+    seen: set[str] = set()
+    for column in columns:
+        if column.name.lower() in seen:
+            raise mysql_error(1060, column.name)
+        seen.add(column.name.lower())
+    for column in collation_key_columns(table):
+        if f"{COLLATION_KEY_PREFIX}{column.name}".lower() in seen:
+            raise mysql_error(1166, f"{COLLATION_KEY_PREFIX}{column.name}")  # reserved for the collation key
+    names: set[str] = set()
+    for index in table.indexes:
+        if index.name.lower() in names:
+            raise mysql_error(1068) if index.name == "PRIMARY" else mysql_error(1061, index.name)
+        names.add(index.name.lower())
+    check_spatial_indexes(table)
+    if len(table.indexes) > 64:
+        raise mysql_error(1069, 64)
+    automatic = [c for c in columns if c.auto_increment]
+    leading = {i.columns[0].lower() for i in table.indexes}
+    if len(automatic) > 1 or (automatic and automatic[0].name.lower() not in leading):
+        raise mysql_error(1075)
+    if sum(map(storage_bytes, columns)) > MAX_ROW_BYTES:
+        raise mysql_error(1118, MAX_ROW_BYTES)
+    columns = finish_generated(columns, table)
+    finished = replace(table, columns=columns, indexes=sort_indexes(table.indexes, columns))
+    if finished.key_index is None:
+        hidden = Column(HIDDEN_KEY, ColumnType("bigint"), nullable=False, invisible=True)
+        finished = replace(finished, columns=(*columns, hidden))
+    return finished
+
+
+def find_hidden_columns(columns: Sequence[Column], parts: Sequence[str]) -> set[str]:
+    """Return the lower-case names of the hidden columns among `parts`."""
+    known = {c.name.lower() for c in columns}
+    return {p.lower() for p in parts if p.startswith(FUNCTIONAL_PREFIX) and p.lower() in known}

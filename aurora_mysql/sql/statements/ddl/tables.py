@@ -1,0 +1,304 @@
+"""Execute CREATE, DROP, TRUNCATE and RENAME TABLE."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import time
+from collections.abc import Iterable, Sequence
+from contextlib import AsyncExitStack
+from functools import partial
+
+from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table, Trigger
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import TableChange
+from aurora_mysql.sql.parse.ddl.nodes import TableSpec
+from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
+from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
+from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns
+from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.ddl.partitions.alter import apply_partitioning
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.populate import (
+    add_selected_columns,
+    insert_selected,
+    open_scratch_table,
+    run_select,
+    to_table_changes,
+)
+from aurora_mysql.sql.statements.ddl.session_rules import (
+    add_generated_key,
+    apply_implicit_timestamps,
+    require_primary_key,
+    substitute_engine,
+)
+from aurora_mysql.sql.statements.ddl.spatial_indexes import warn_about_missing_srids
+from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, keep_text_defaults, refuse_zero_defaults
+from aurora_mysql.sql.statements.ddl.temporary import find_temporary_table, truncate_temporary
+
+Name = tuple[str, str]
+
+#: A definition with more parts is built in a worker thread; each part takes about 50 us.
+THREAD_PARTS_THRESHOLD = 100
+
+
+async def create_table(run: DdlRun, spec: TableSpec) -> Result:
+    key = (run.resolve_schema(spec.database), spec.name)
+    async with reserve_names(run.engine, run.ctx, (), [key]):
+        if spec.select:
+            return await _create_from_select(run, spec)
+        async with run.engine.with_table_exclusive(run.ctx, ()):
+            if _is_skipped(run, spec):
+                return await ok_with_note(run, 1050, spec.name)
+            if spec.like is None:
+                substitute_engine(run, spec.options)
+                apply_implicit_timestamps(run, spec.columns)
+            table, _ = await _define_table(run, spec)
+            await _commit_new_table(run, table)
+    return Ok()
+
+
+async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
+    """Run the query and convert its rows without the DDL lock, which every other schema change needs."""
+    engine, ctx = run.engine, run.ctx
+    engine.check_write(ctx)
+    if _is_skipped(run, spec):
+        return await ok_with_note(run, 1050, spec.name)
+    substitute_engine(run, spec.options)
+    apply_implicit_timestamps(run, spec.columns)
+    selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
+    catalog = run.catalog
+    table, spec = await _define_table(run, add_selected_columns(spec, selected))
+    async with AsyncExitStack() as stack:
+        for parent in sorted(_list_parents(run, table), key=lambda parent: parent.id):
+            await (await stack.enter_async_context(engine.with_alter_turn(ctx, parent))).lock_table()
+        rows = await stack.enter_async_context(open_scratch_table(run, table))
+        result, columns = await insert_selected(run, spec, rows, selected, columns=True)
+        async with engine.with_table_exclusive(ctx, ()):
+            if _is_skipped(run, spec):
+                return await ok_with_note(run, 1050, spec.name)
+            if run.catalog is not catalog:
+                await _build_table(run, spec)  # another table may have taken the name of a constraint
+            table = dataclasses.replace(
+                table.with_new_storage(run.catalog.next_table_id), auto_increment=engine.auto_increment.peek(rows.table)
+            )
+            await _commit_new_table(run, table, to_table_changes(rows, columns, table))
+    return result
+
+
+def _is_skipped(run: DdlRun, spec: TableSpec) -> bool:
+    """Return True if the name is taken and the statement has IF NOT EXISTS. Raises 1049 and 1050."""
+    if spec.if_not_exists and run.services.system_tables.find(run.resolve_schema(spec.database), spec.name):
+        return True  # full dumps run CREATE TABLE IF NOT EXISTS for mysql.general_log and mysql.slow_log
+    key = (run.get_writable_schema(spec.database).name, spec.name)
+    is_taken = key in run.catalog.tables or key in run.catalog.views
+    if is_taken and not spec.if_not_exists:
+        raise mysql_error(1050, spec.name)
+    return is_taken
+
+
+async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]:
+    """Validate the definition and warn about it. Return the table, and `spec` with its implicit columns."""
+    database = run.get_writable_schema(spec.database)
+    if spec.like is not None:
+        source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
+        table = dataclasses.replace(build_table_like(source, database.name, spec.name, run.catalog), temporary=False)
+    else:
+        keep_text_defaults(run, spec.columns)
+        spec = add_functional_columns(run, add_generated_key(run, spec), database)
+        table = await _build_table(run, spec)
+        refuse_zero_defaults(run, table.columns)
+        warn_about_missing_srids(run, table)
+        if spec.partitioning is not None:
+            table = await apply_partitioning(run, table, spec.partitioning)
+    require_primary_key(run, table)
+    warn_about_definition(run, spec.options, table)
+    return table, spec
+
+
+async def _build_table(run: DdlRun, spec: TableSpec) -> Table:
+    database = run.get_writable_schema(spec.database)
+    build = partial(build_table, spec, database, run.catalog, run.zone, fk_checked=run.foreign_key_checks)
+    return await asyncio.to_thread(build) if spec.definition_count > THREAD_PARTS_THRESHOLD else build()
+
+
+def _list_parents(run: DdlRun, table: Table) -> list[Table]:
+    parents = (run.catalog.table(fk.ref_database, fk.ref_table) for fk in table.foreign_keys)
+    return [parent for parent in parents if parent is not None]
+
+
+async def _commit_new_table(run: DdlRun, table: Table, changes: Sequence[TableChange] = ()) -> None:
+    key = (table.database, table.name)
+    delta = CatalogDelta(tables={key: table}, triggers=_remove_triggers(run.catalog, [key]), next_table_id=table.id + 1)
+    await run.commit(delta, create_table_statements(table), _list_parents(run, table), changes)
+
+
+def _remove_triggers(catalog: Catalog, tables: Iterable[Name]) -> dict[Name, Trigger | None]:
+    """Return the changes that drop the triggers of these tables.
+
+    A free name may have some too, because earlier releases could keep a trigger when they dropped its table.
+    """
+    return {(t.database, t.name): None for key in tables for t in catalog.triggers_of.get(key, ())}
+
+
+async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Result:
+    keys = [(run.resolve_schema(database), name) for database, name in names]
+    temporary = [key for key in keys if key in run.ctx.temporary.tables]
+    stored = [key for key in keys if key not in run.ctx.temporary.tables]
+    tables, missing = _find_tables_to_drop(run, stored, if_exists)
+    if tables:  # temporary tables need no lock, and can be dropped on a reader
+        async with run.lock_schema(tables=stored):
+            tables, missing = _find_tables_to_drop(run, stored, if_exists)
+            if dropped := [(table.database, table.name) for table in tables]:
+                delta = CatalogDelta(tables=dict.fromkeys(dropped), triggers=_remove_triggers(run.catalog, dropped))
+                await run.commit(delta, drop_table_statements(tables), tables)
+    # This comes last, because a repeated statement would drop the tables that the temporary ones hide.
+    for key in temporary:
+        run.ctx.temporary.remove(key)
+    for name in missing:
+        await ok_with_note(run, 1051, name)
+    return Ok(warnings=len(missing))
+
+
+def _find_tables_to_drop(run: DdlRun, keys: Sequence[Name], if_exists: bool) -> tuple[list[Table], list[str]]:
+    """Return the tables that exist, and the names of the others. Raises 1051, 1066 and 3730."""
+    existing: dict[Name, Table] = {}
+    missing: list[str] = []
+    for key in keys:
+        if key[0].lower() in SYSTEM_SCHEMAS:
+            run.get_writable_schema(key[0])
+        if key in existing:
+            raise mysql_error(1066, key[1])
+        if (table := run.catalog.table(*key)) is None:
+            missing.append(".".join(key))
+        else:
+            existing[key] = table
+    if missing and not if_exists:
+        raise mysql_error(1051, ",".join(missing))
+    tables = list(existing.values())
+    refuse_referenced(run, run.catalog, tables, 3730)
+    return tables, missing
+
+
+def refuse_referenced(run: DdlRun, catalog: Catalog, removed: Sequence[Table], errno: int) -> None:
+    """Raise 3730 or 1701 if a table outside `removed` has a foreign key to one in it."""
+    if not run.foreign_key_checks:
+        return
+    for table in removed:
+        for child, fk in catalog.referencing.get((table.database, table.name), []):
+            if child in removed or (child is table):
+                continue
+            if errno == 3730:
+                raise mysql_error(3730, table.name, fk.name, child.name)
+            raise mysql_error(1701, f"`{child.database}`.`{child.name}`, CONSTRAINT `{fk.name}`")
+
+
+async def truncate_table(run: DdlRun, name: Name) -> Result:
+    temporary = find_temporary_table(run, name)
+    if temporary is not None:
+        return await truncate_temporary(run, temporary)
+    return await truncate_together(run, [run.get_table(*name)])
+
+
+async def truncate_together(run: DdlRun, tables: Sequence[Table]) -> Result:
+    """Empty the tables, which may reference each other, in one schema change."""
+    async with run.engine.with_table_exclusive(run.ctx, tables):
+        catalog = run.catalog
+        refuse_referenced(run, catalog, tables, 1701)
+        empty = {
+            (table.database, table.name): dataclasses.replace(
+                with_current_keys(table.with_new_storage(table_id)),
+                auto_increment=1,
+                create_time_us=time.time_ns() // 1000,
+            )
+            for table_id, table in enumerate(tables, catalog.next_table_id)
+        }
+        delta = CatalogDelta(tables=empty, next_table_id=catalog.next_table_id + len(tables))
+        creates = [statement for table in empty.values() for statement in create_table_statements(table)]
+        await run.commit(delta, [*creates, *drop_table_statements(tables)], tables)
+    return Ok()
+
+
+async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Result:
+    sources, targets = (
+        [(run.resolve_schema(database), name) for database, name in side] for side in zip(*pairs, strict=True)
+    )
+    async with (
+        reserve_names(run.engine, run.ctx, [database for database, _ in sources], targets),
+        run.engine.with_names_exclusive(run.ctx, sources, targets),
+    ):
+        before = run.catalog
+        catalog = before
+        touched: dict[int, Table] = {}
+        for old, new in pairs:
+            source = (run.resolve_schema(old[0]), old[1])
+            target = (run.get_writable_schema(new[0]).name, check_identifier(new[1]))
+            run.get_writable_schema(old[0])
+            if target in catalog.tables or target in catalog.views:
+                raise mysql_error(1050, target[1])
+            view = catalog.views.get(source)
+            if view is not None and source not in catalog.tables:
+                moved = dataclasses.replace(view, database=target[0], name=target[1])
+                catalog = catalog.apply(CatalogDelta(views={source: None, target: moved}))
+                continue
+            table = catalog.tables.get(source)
+            if table is None:
+                raise mysql_error(1146, *source)
+            catalog = catalog.apply(build_rename_delta(catalog, table, target))
+        tables: dict[Name, Table | None] = {}
+        for key in {**before.tables, **catalog.tables}:
+            if before.tables.get(key) is not catalog.tables.get(key):
+                tables[key] = catalog.tables.get(key)
+                if key in before.tables:
+                    touched[before.tables[key].id] = before.tables[key]
+        views = {
+            key: catalog.views.get(key)
+            for key in {**before.views, **catalog.views}
+            if before.views.get(key) is not catalog.views.get(key)
+        }
+        triggers = {
+            key: catalog.triggers.get(key)
+            for key, trigger in before.triggers.items()
+            if catalog.triggers.get(key) is not trigger
+        }
+        await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), list(touched.values()))
+    return Ok()
+
+
+def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogDelta:
+    """Return the delta that renames `table`, its implicit constraint names, and the foreign keys that reference it."""
+    source = (table.database, table.name)
+
+    def follow(fk: ForeignKey) -> ForeignKey:
+        if (fk.ref_database, fk.ref_table) != source:
+            return fk
+        return dataclasses.replace(fk, ref_database=target[0], ref_table=target[1])
+
+    def implicit(name: str, infix: str) -> str:
+        prefix = source[1] + infix
+        rest = name[len(prefix) :]
+        return target[1] + infix + rest if name.startswith(prefix) and rest.isdigit() else name
+
+    moved = dataclasses.replace(
+        table,
+        database=target[0],
+        name=target[1],
+        foreign_keys=tuple(
+            dataclasses.replace(follow(fk), name=implicit(fk.name, "_ibfk_")) for fk in table.foreign_keys
+        ),
+        checks=tuple(dataclasses.replace(c, name=implicit(c.name, "_chk_")) for c in table.checks),
+    )
+    tables: dict[Name, Table | None] = {source: None, target: moved}
+    for child, _ in catalog.referencing.get(source, []):
+        if child is not table:
+            tables[child.database, child.name] = dataclasses.replace(
+                child, foreign_keys=tuple(follow(fk) for fk in child.foreign_keys)
+            )
+    triggers = {
+        (t.database, t.name): dataclasses.replace(t, table=target[1]) for t in catalog.triggers_of.get(source, ())
+    }
+    if triggers and target[0] != source[0]:
+        raise mysql_error(1435)
+    return CatalogDelta(tables=tables, triggers={**_remove_triggers(catalog, [target]), **triggers})

@@ -1,0 +1,288 @@
+"""CREATE [OR REPLACE], ALTER and DROP VIEW. The catalog stores a view's definition as SQL text."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import itertools
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import CatalogDelta, View
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.access.grant_rules import check_system_definer
+from aurora_mysql.sql.bind.output import check_column_names
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, mark_metadata_only
+from aurora_mysql.sql.parse.bare_calls import mark_view_text
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.grammar.statements import check_text
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
+from aurora_mysql.sql.statements.dml.join_view_writes import is_updatable
+from aurora_mysql.sql.statements.dml.view_definition import parse_view_definition, reads_table
+
+
+@dataclass
+class ViewSpec:
+    database: str
+    name: str
+    definition: str
+    columns: list[str]
+    replace: bool
+    alter: bool
+    definer: str
+    security: str
+    algorithm: str
+    check_option: str
+
+
+def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = False) -> Plan:
+    """Plan CREATE or ALTER VIEW, with `cur` positioned after the first keyword."""
+    replace = cur.accept_word("OR", "REPLACE")
+    algorithm, security = "UNDEFINED", "DEFINER"
+    definer = ""
+    while not cur.accept_word("VIEW"):
+        if cur.accept_word("ALGORITHM"):
+            cur.expect_op("=")
+            algorithm = cur.expect_any("UNDEFINED", "MERGE", "TEMPTABLE")
+        elif cur.accept_word("DEFINER"):
+            cur.expect_op("=")
+            definer = parse_definer(cur, plan_ctx)
+        else:
+            cur.expect_word("SQL", "SECURITY")
+            security = cur.expect_any("DEFINER", "INVOKER")
+    database, name = cur.expect_name()
+    columns: list[str] = []
+    if cur.accept_op("("):
+        columns += cur.parse_list(cur.expect_ident)
+        cur.expect_op(")")
+    cur.expect_word("AS")
+    definition, option = _parse_body(cur)
+    spec = ViewSpec(
+        database, name, definition, columns, replace, alter, definer, security, algorithm, option
+    )  # fmt: skip
+    plan_ctx.require("CREATE VIEW", database or plan_ctx.database, name)
+    if replace or alter:
+        plan_ctx.require("DROP", database or plan_ctx.database, name)
+    if not definer:
+        # ALTER VIEW keeps the existing definer.
+        altered = plan_ctx.catalog.views.get((database or plan_ctx.database, name)) if alter else None
+        spec.definer = get_current_definer(plan_ctx) if altered is None else altered.definer
+        require_definer_privilege(plan_ctx, spec.definer)
+    check_text(definition)
+    tree = parse_one_mysql(definition, [])
+    _mark_own_tables(tree)
+    translate_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
+    return DdlPlan(plan_ctx, lambda run: _create(run, spec, plan_ctx))
+
+
+def parse_definer(cur: TokenCursor, plan_ctx: PlanContext) -> str:
+    """Parse the account after ``DEFINER =`` and return it as user@host."""
+    if cur.accept_word("CURRENT_USER"):
+        if cur.accept_op("("):
+            cur.expect_op(")")
+        return get_current_definer(plan_ctx)
+    user = cur.accept_string() or cur.expect_ident()
+    host = "%"
+    token = cur.peek()
+    if token is not None and token.kind == "uservar":
+        cur.next()
+        host = str(token.value)
+    elif cur.accept_op("@"):
+        host = cur.accept_string() or cur.expect_ident()
+    definer = f"{user}@{host}"
+    require_definer_privilege(plan_ctx, definer)
+    return definer
+
+
+def get_current_definer(plan_ctx: PlanContext) -> str:
+    return f"{plan_ctx.ctx.user.user}@{plan_ctx.ctx.user.host}"
+
+
+def require_definer_privilege(plan_ctx: PlanContext, definer: str) -> None:
+    """Require SET_USER_ID to name another account, because the object will run with that account's privileges.
+    Raises 1227 if only that account has SYSTEM_USER."""
+    if definer != get_current_definer(plan_ctx):
+        plan_ctx.require("SET_USER_ID")
+        check_system_definer(plan_ctx.engine.catalog, plan_ctx.ctx, definer)
+
+
+def _parse_body(cur: TokenCursor) -> tuple[str, str]:
+    """Return the SELECT's text and the check option that follows it."""
+    start = cur.position
+    tokens = cur.tokens
+    end = len(tokens)
+    while end > start and tokens[end - 1].text == ";":
+        end -= 1
+    words = [t.upper for t in tokens[start:end]]
+    option = "NONE"
+    for tail, tail_option in (
+        (["WITH", "CASCADED", "CHECK", "OPTION"], "CASCADED"),
+        (["WITH", "LOCAL", "CHECK", "OPTION"], "LOCAL"),
+        (["WITH", "CHECK", "OPTION"], "CASCADED"),
+    ):
+        if words[-len(tail) :] == tail:
+            option = tail_option
+            end -= len(tail)
+            break
+    if start >= end:
+        raise cur.syntax_error()
+    return cur.text_between(start, end), option
+
+
+async def _create(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> Result:
+    async with run.lock_schema(new_names=[(run.resolve_schema(spec.database), spec.name)]):
+        database = run.get_writable_schema(spec.database)
+        key = (database.name, check_identifier(spec.name))
+        catalog = run.engine.catalog
+        if key in catalog.tables:
+            raise mysql_error(1347, *key, "VIEW") if spec.replace or spec.alter else mysql_error(1050, spec.name)
+        if key in catalog.views and not (spec.replace or spec.alter):
+            raise mysql_error(1050, spec.name)
+        if spec.alter and key not in catalog.views:
+            raise mysql_error(1146, *key)
+        # Use a worker thread, because this definition or that of a nested view may be large.
+        view = await asyncio.to_thread(_build_view, run, spec, plan_ctx, key)
+        await run.commit(CatalogDelta(views={key: view}))
+    return Ok()
+
+
+def _build_view(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext, key: tuple[str, str]) -> View:
+    """Build and validate the view to store under `key`."""
+    catalog = run.engine.catalog
+    columns, definition = _resolve_columns(run, spec, plan_ctx)
+    view = View(
+        key[0],
+        spec.name,
+        definition,
+        columns,
+        spec.definer,
+        spec.security,
+        spec.algorithm,
+        spec.check_option,
+        str(run.services.variables.get("character_set_client", run.ctx)),
+        run.ctx.settings.collation_connection,
+    )
+    if reads_table(parse_view_definition(view), key, catalog):
+        raise mysql_error(1146, *key)  # a view cannot reference itself
+    if view.check_option != "NONE" and not is_updatable(view, run.services):
+        raise mysql_error(1368, *key)
+    return view
+
+
+def _resolve_columns(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> tuple[tuple[str, ...], str]:
+    """Validate the SELECT. Return the view's column names and the SELECT with its star expanded."""
+    tree = parse_one_mysql(spec.definition, [])
+    if tree.find(exp.Parameter, exp.SessionParameter) is not None:
+        raise mysql_error(1351)
+    for node in tree.find_all(exp.Table):
+        if (node.db or plan_ctx.database, node.name) in run.ctx.temporary.tables:
+            raise mysql_error(1352, node.name)
+    inner = PlanContext(
+        run.engine.catalog,
+        plan_ctx.database,
+        run.ctx,
+        run.engine,
+        run.services,
+        spec.definition,
+        needs=RequiredPrivileges(),
+    )
+    result_names = [c.name for c in translate_select(tree, inner).columns]
+    names = spec.columns or _make_names_unique(result_names, tree)
+    check_column_names(names, len(result_names))
+    return tuple(names), mark_view_text(_expand_star(spec.definition, tree, result_names), tree)
+
+
+def _make_names_unique(result_names: Sequence[str], tree: exp.Expression) -> list[str]:
+    """Return the result column names, with ``Name_exp_`` names for unaliased expressions whose name is taken."""
+    items = tree.selects if isinstance(tree, exp.Query) else []
+    stars = [at for at, item in enumerate(items) if item.is_star] or [len(items)]
+    positions = {*range(stars[0]), *range(stars[-1] + 1 - len(items), 0)}
+    unnamed = sorted(at % len(result_names) for at in positions if not isinstance(items[at], exp.Alias | exp.Column))
+    names = list(result_names)
+    taken = {name.lower() for at, name in enumerate(names) if at not in unnamed}
+    for at in unnamed:
+        others = (f"Name_exp_{f'{number}_' if number else ''}{result_names[at]}" for number in itertools.count())
+        names[at] = next(name for name in itertools.chain([result_names[at]], others) if name.lower() not in taken)
+        taken.add(names[at].lower())
+    return names
+
+
+def _expand_star(definition: str, tree: exp.Expression, names: Sequence[str]) -> str:
+    """Return `definition` with its star expanded, because a view keeps the columns it was created with."""
+    if not isinstance(tree, exp.Select):
+        return definition
+    stars = [n for n, item in enumerate(tree.expressions) if item.is_star]
+    if len(stars) != 1:
+        return definition
+    after = len(tree.expressions) - stars[0] - 1
+    expanded = names[stars[0] : len(names) - after]
+    depth = 0
+    tokens = tokenize(definition)
+    for position, token in enumerate(tokens):
+        depth += {"(": 1, ")": -1}.get(token.text, 0) if token.kind == "op" else 0
+        following = tokens[position + 1] if position + 1 < len(tokens) else None
+        if depth or token.text != "*" or (following is not None and following.upper not in (",", "FROM")):
+            continue
+        start = token.start
+        before = position
+        while before >= 2 and tokens[before - 1].text == ".":
+            before -= 2
+            start = tokens[before].start
+        prefix = definition[start : token.start]
+        columns = ", ".join(f"{prefix}{backtick(name)}" for name in expanded)
+        return definition[:start] + columns + definition[token.end :]
+    return definition
+
+
+def plan_drop_view(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan DROP VIEW, with `cur` positioned after those keywords."""
+    if_exists = cur.accept_word("IF", "EXISTS")
+    names = cur.parse_list(cur.expect_name)
+    cur.accept_any("RESTRICT", "CASCADE")
+    cur.expect_end()
+    for database, name in names:
+        plan_ctx.require("DROP", database or plan_ctx.database, name)
+    return DdlPlan(plan_ctx, lambda run: _drop(run, names, if_exists))
+
+
+async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) -> Result:
+    async with run.lock_schema():
+        catalog = run.engine.catalog
+        missing: list[str] = []
+        views: dict[tuple[str, str], View | None] = {}
+        for database, name in names:
+            key = (run.resolve_schema(database), name)
+            if key in catalog.views:
+                check_system_definer(catalog, run.ctx, catalog.views[key].definer)
+                views[key] = None
+            elif key in catalog.tables:
+                raise mysql_error(1347, *key, "VIEW")
+            else:
+                missing.append(".".join(key))
+        if missing and not if_exists:
+            raise mysql_error(1051, ",".join(missing))
+        for missing_name in missing:
+            await ok_with_note(run, 1051, missing_name)
+        if views:
+            await run.commit(CatalogDelta(views=views))
+    return Ok(warnings=len(missing))
+
+
+def _mark_own_tables(query: exp.Expression) -> None:
+    """Mark the tables of a view's query so that any DML privilege is enough to show the view's columns."""
+    if isinstance(query, exp.Select) and query.args.get("from_") is not None:
+        source = query.args["from_"].this
+        for node in (
+            source,
+            *(join.this for join in [*(query.args.get("joins") or ()), *(source.args.get("joins") or ())]),
+        ):
+            if isinstance(node, exp.Table):
+                mark_metadata_only(node)

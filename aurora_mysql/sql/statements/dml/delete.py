@@ -1,0 +1,161 @@
+"""Plan and execute single-table and multi-table DELETE."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.time_slice import clear_in_slices
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
+from aurora_mysql.engine.transaction.queries import convert_to_rows
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.plan.locks import Lock, LockRules
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
+from aurora_mysql.sql.statements.dml.bulk.conversion import to_storage_rows
+from aurora_mysql.sql.statements.dml.bulk.update import has_distinct_keys
+from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations
+from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
+from aurora_mysql.sql.statements.dml.target_check import is_write_source
+from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
+from aurora_mysql.sql.statements.select.side_effects import Effects
+
+
+class DeletePlan:
+    """The `Plan` of a DELETE. `query` finds the rows, and `targets` delete those of each table."""
+
+    writes = True
+    is_ddl = False
+    needs_transaction = True
+
+    def __init__(
+        self, plan_ctx: PlanContext, query: RowsSql, stateful: StatefulWrite | None, *, ignore: bool, is_joined: bool
+    ) -> None:
+        self._services, self.query, self._stateful, self.ignore = plan_ctx.services, query, stateful, ignore
+        self.columns: list[ResultColumn] | None = None
+        self.cacheable, self._is_joined = query.cacheable and stateful is None, is_joined
+        self.targets = [
+            WritePlan(
+                TableWriter(one.table, plan_ctx, builds_rows=False),
+                ignore=ignore,
+                start=one.start,
+                has_repeated_rows=is_joined,
+            )
+            for one in query.targets
+        ]
+        #: The statement has a LIMIT, which doesn't count the rows that its own cascades delete.
+        self.repeats_search = False
+
+    @property
+    def program(self) -> RowProgram | None:
+        """The program that finds and locks the rows, if the core can delete them without Python."""
+        return None if self.query.locks is None or self._stateful or self.repeats_search else self.query.locks.program
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        writers, first = [RowWriter(target, ctx, tx) for target in self.targets], self.targets[0].writer
+        is_simple = self._stateful is None and len(writers) == 1 and not first.triggers and not self.repeats_search
+        as_columns = is_simple and can_bulk_change(tx, first.table)
+        rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, as_columns=as_columns)
+        if isinstance(rows, ColumnRows):
+            if (count := await self._try_delete_columns(first.table, rows, ctx, tx)) is not None:
+                return Ok(count)
+            rows = list(await self.query.in_key_order(await convert_to_rows(tx, rows)))
+        if self._stateful is not None:
+            row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
+            rows = [row for row in rows if await row_filter.matches(row)]
+        for writer in writers:
+            await writer.run("delete", rows)
+        if self.repeats_search:
+            await self._delete_more(writers[0], len(rows), params)
+        await clear_in_slices(rows)
+        return Ok(sum([writer.counts.affected for writer in writers]))
+
+    async def _delete_more(self, writer: RowWriter, wanted: int, params: Sequence[Value]) -> None:
+        """Search again until `wanted` rows are deleted, or none is left."""
+        while (deleted := writer.counts.affected) < wanted:
+            rows = await find_and_lock_rows(self.query, self._services, writer.ctx, writer.tx, params)
+            assert isinstance(rows, list)
+            await writer.run("delete", rows[: wanted - deleted])
+            if writer.counts.affected == deleted:
+                return
+
+    async def _try_delete_columns(
+        self, table: Table, rows: ColumnRows, ctx: SessionContext, tx: Transaction
+    ) -> int | None:
+        """Run the vectorized delete and return the number of rows, or None if nothing was done."""
+        convert = _to_distinct_rows if self._is_joined else to_storage_rows
+        deleted = await asyncio.get_running_loop().run_in_executor(tx.engine.executor, convert, table, rows)
+        if deleted is None or not can_bulk_change(tx, table):
+            return None
+        savepoint = tx.statement_mark()
+        if await BulkConstraintChecker(ctx, tx).delete(table, deleted):
+            return len(deleted)
+        tx.rollback_to_mark(savepoint)
+        return None
+
+
+def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
+    """Plan a DELETE; ``DELETE t1, t2 FROM ...`` and ``DELETE FROM t1, t2 USING ...`` as well.
+
+    Raises:
+        MySQLError: 1146, 1109, 1288 and what expressions raise; 1235.
+    """
+    with_ = ast.args.get("with_")
+    source = ast.this
+    names: list[str] | None = None
+    using = ast.args.get("using")
+    if ast.args.get("tables"):
+        names = [node.name for node in ast.args["tables"]]
+    elif using:
+        names = [source.name, *(join.this.name for join in source.args.get("joins") or [])]
+        source = using[0]
+    if not is_write_source(source):
+        raise unsupported("DELETE from this source")
+    effects = Effects.try_find(ast, plan_ctx)
+    state = None if effects is None else begin_stateful_write(ast, source, effects)
+    joins = source.args.get("joins") or []
+    where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
+    if names is None and not joins:
+        if not filter_stored_relations(ast, [source]):
+            raise mysql_error(1288, source.alias_or_name, "DELETE")
+        resolve_table(source, plan_ctx)
+        names = [source.alias_or_name]
+    inner = source.copy()
+    inner.set("joins", None)
+    shared, exclusive = Lock("S", at_read_committed=True), Lock("X", at_read_committed=True, is_required=True)
+    locks = LockRules(shared if names else exclusive, shared, {name.lower(): exclusive for name in names or ()})
+    query = translate_rows_query(
+        inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state, locks=locks
+    )
+    stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
+    plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
+    plan.repeats_search = (
+        limit is not None and state is None and not plan.ignore and _cascades_to_itself(query.targets[0].table)
+    )
+    return plan
+
+
+def _cascades_to_itself(table: Table) -> bool:
+    name = table.database, table.name
+    return any(key.on_delete == "CASCADE" and (key.ref_database, key.ref_table) == name for key in table.foreign_keys)
+
+
+def _to_distinct_rows(table: Table, result: ColumnRows) -> ColumnRows | None:
+    """Return the rows of `table` in a join's result, or None if one occurs more than once."""
+    rows = to_storage_rows(table, result)
+    return rows if rows is not None and has_distinct_keys(table, rows) else None

@@ -1,0 +1,174 @@
+"""Lets a SET item of UPDATE that DuckDB computes from the old row see the values of earlier items."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache, partial
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
+from aurora_mysql.sql.bind.table_rows.target_rows import find_first_table
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.registry import SAME_STRING
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
+from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.statements.dml.view_definition import Namespace, iter_outer_columns, replace_outer_columns
+from aurora_mysql.sql.statements.select.side_effects import Effects
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.util.recursion_limit import stack_overrun_error
+
+#: A chain of items that each read the previous one twice doubles in size with every item.
+_MAX_COPIED_NODES = 20_000
+
+_INTEGER_OPERATORS = (exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Paren)
+
+_Values = dict[tuple[str, str], Callable[[], exp.Expression]]
+
+
+class EarlierAssignments:
+    """The SET items so far. As in MySQL, only those of the table that is changed while the join is read are visible.
+
+    MySQL collects the changes of all other tables, and applies them afterwards.
+
+    An earlier item's expression takes the place of its column only where that gives the stored value. Otherwise, as
+    after rounding or RAND(), the later item is computed row by row, from the new row.
+    """
+
+    def __init__(
+        self, statement: exp.Expression, tables: Mapping[str, Table], effects: Effects | None, plan_ctx: PlanContext
+    ) -> None:
+        self._tables, self._effects, self._plan_ctx = tables, effects, plan_ctx
+        self._values: _Values = {}
+        self._copied_nodes, self._namespace = 0, Namespace.of(plan_ctx)
+        #: The assigned columns of the direct table that may store something other than their expression's value.
+        self._converted: set[str] = set()
+        self._may_clamp = not plan_ctx.settings.strict or bool(statement.meta.get("ignore"))
+        self._direct: str = statement.this.alias_or_name
+        #: The items in the order in which they apply.
+        self.items: list[exp.Expression] = statement.expressions
+        if statement.this.args.get("joins"):
+            self._direct = self._find_direct_table(statement)
+            self.items = sorted(self.items, key=lambda item: not self._assigns_to(item, self._direct))
+
+    def break_cycles(self) -> None:
+        self._values.clear()
+
+    def add(self, alias: str, name: str, value: exp.Expression) -> None:
+        expand = partial(self._substitute_all, alias, dict(self._values), value)
+        if alias == self._direct and not self._is_stored_unchanged(value, name):
+            self._converted.add(name.lower())
+        self._values[alias.lower(), name.lower()] = cache(expand)
+
+    def try_read_new_row(self, alias: str, value: exp.Expression) -> exp.Expression | None:
+        """Return `value` with its assigned columns marked to read the new row, or None if `substitute` suffices."""
+        if alias != self._direct or not self.is_read_by(alias, value):
+            return None
+        copy = self._plan_ctx.track_temporary(value.copy())
+        reads = [one for one in iter_outer_columns(copy, self._namespace) if self._is_assigned(one, self._values)]
+        # In a subquery, the names of the earlier expression could refer to that query's tables.
+        if not any(one.name.lower() in self._converted or one.find_ancestor(exp.Query) for one in reads):
+            return None
+        for one in reads:
+            one.meta[READS_NEW_VALUE] = True
+        return copy
+
+    def _is_assigned(self, column: exp.Column, values: _Values) -> bool:
+        direct = self._direct.lower()
+        return column.table.lower() in ("", direct) and (direct, column.name.lower()) in values
+
+    def _is_stored_unchanged(self, value: exp.Expression, name: str) -> bool:
+        """Return True for a column of the same type, for such a string after edits, and for integer arithmetic."""
+        target = self._find_type(exp.column(name, self._direct, quoted=True))
+        if target is None or self._may_clamp:
+            return False
+        source = unwrap_scalar(value)
+        while target.name in ("varchar", "text") and _edits_string(source):
+            source = source.expressions[0]
+        if isinstance(source, exp.Column) and self._find_type(source) == target:
+            return True
+        operands = [part for part in list_nodes(value) if not isinstance(part, (*_INTEGER_OPERATORS, exp.Identifier))]
+        return _is_signed_integer(target) and all(map(self._is_integer_operand, operands))
+
+    def _is_integer_operand(self, node: exp.Expression) -> bool:
+        if isinstance(node, exp.Literal):
+            return node.is_int
+        return isinstance(node, exp.Column) and _is_signed_integer(self._find_type(node))
+
+    def _find_type(self, node: exp.Column) -> ColumnType | None:
+        """Return the type of a table's column, unless the column is unknown or already has a converted value."""
+        if node.name.lower() in self._converted:
+            return None
+        tables = (table for alias, table in self._tables.items() if node.table.lower() in ("", alias.lower()))
+        return next((column.type for table in tables if (column := table.column(node.name))), None)
+
+    def is_read_by(self, alias: str, value: exp.Expression) -> bool:
+        return any((alias.lower(), column.name.lower()) in self._values for column in value.find_all(exp.Column))
+
+    def substitute(self, alias: str, value: exp.Expression) -> exp.Expression:
+        """Return a value for the table `alias` as an expression over the old row. Raises 1436 if it gets too large."""
+        return self._substitute_all(alias, self._values, value)
+
+    def list_new_values(self) -> dict[tuple[str, str], exp.Expression]:
+        """Return the last value of each assigned column, by its table's alias and its name in lower case."""
+        return {column: expand() for column, expand in self._values.items()}
+
+    def _substitute_all(self, alias: str, values: _Values, value: exp.Expression) -> exp.Expression:
+        def substitute(node: exp.Column) -> exp.Expression | None:
+            if not self._is_assigned(node, values):
+                return None
+            expand = values[self._direct.lower(), node.name.lower()]
+            if self._effects is not None and self._effects.is_stateful(expand()):
+                # Evaluating the value again would repeat its effects.
+                if alias == self._direct:
+                    node.meta[READS_NEW_VALUE] = True
+                return None
+            self._copied_nodes += len(list_nodes(expand()))
+            if self._copied_nodes > _MAX_COPIED_NODES:
+                raise stack_overrun_error()
+            return expand().copy()
+
+        return self._plan_ctx.track_temporary(replace_outer_columns(value, substitute, self._namespace))
+
+    def _assigns_to(self, item: exp.Expression, alias: str) -> bool:
+        if qualifier := str(item.this.text("table")):
+            return qualifier.lower() == alias.lower()
+        return alias in self._tables and self._tables[alias].column(item.this.name) is not None
+
+    def _find_direct_table(self, statement: exp.Expression) -> str:
+        """Return the alias of the table whose new values are visible, or '' if there is none or no item reads one."""
+        names = [item.this.name.lower() for item in self.items]
+        reads = (
+            (at, one.name.lower()) for at, item in enumerate(self.items) for one in item.expression.find_all(exp.Column)
+        )
+        if not any(name in names[:at] or name in names[at + 1 :] for at, name in reads):
+            return ""
+        source, where, with_ = (part and part.copy() for part in map(statement.args.get, ("this", "where", "with_")))
+        assert source is not None
+        first = find_first_table(source, source.args.pop("joins"), where, with_, self._plan_ctx)
+        if first is None or first[0] not in self._tables:
+            return ""
+        alias, search = first
+        assigned = {
+            search.table.position.get(one.this.name.lower()) for one in self.items if self._assigns_to(one, alias)
+        }
+        # A row whose key changes could be read again.
+        return alias if search.is_one_row or all(assigned.isdisjoint(one.positions) for one, _ in search.scans) else ""
+
+
+def _edits_string(node: exp.Expression) -> bool:
+    """Return True for a call such as REPLACE(s, 'a', 'b'), which has the type of `s` and depends on nothing else."""
+    if not isinstance(node, exp.Anonymous) or not node.expressions:
+        return False
+    if node.this == NESTED:  # repeats a call on its first argument
+        return len(node.expressions) > 1 and _edits_string(node.expressions[1])
+    function = find_function(node)
+    is_constant = all(isinstance(argument, exp.Literal) for argument in node.expressions[1:])
+    return function is not None and function.returns is SAME_STRING and is_constant
+
+
+def _is_signed_integer(t: ColumnType | None) -> bool:
+    return t is not None and t.name != "year" and not t.unsigned and types.from_column_type(t).kind == "int"

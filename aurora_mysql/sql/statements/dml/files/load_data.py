@@ -1,0 +1,473 @@
+"""LOAD DATA: insert delimited text from a client's file, a server's file or S3 into a table."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+from collections.abc import Sequence
+from typing import Any
+
+import duckdb
+from sqlglot import exp
+
+from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
+from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.sql.access.privileges import LOAD_S3_ROLE
+from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.result_types import make_string_type
+from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated
+from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter
+from aurora_mysql.sql.statements.dml.files.csv_reader import ColumnReader
+from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader
+from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
+from aurora_mysql.sql.statements.dml.files.s3.requests import S3Requests
+from aurora_mysql.sql.statements.dml.files.s3.source import S3_KINDS, find_files
+from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_input_file
+from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, evaluate_all_in_duckdb
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
+from aurora_mysql.sql.statements.row_writer.row_inserter import BATCH_ROWS
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, get_implicit_value
+
+#: Read size for a file on the server.
+_CHUNK_BYTES = 1 << 20
+#: Bytes of input per vectorized insert.
+_BLOCK_BYTES = 4 << 20
+#: Maximum line length, in characters.
+_MAX_LINE_LENGTH = 64 << 20
+_BINARY = {"binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob", "bit", *GEOMETRY_TYPES}
+_VARIABLE = "@"
+
+
+@dataclasses.dataclass(slots=True)
+class _LoadStatement:
+    """The parsed statement. `fields` has each field's destination: a column or an ``@variable``."""
+
+    table: Table
+    filename: str
+    local: bool
+    replace: bool
+    ignore: bool
+    codec: str
+    delimiters: Delimiters
+    skip_lines: int
+    fields: list[Column | str]
+    assignments: list[tuple[Column, exp.Expression]]
+    #: FILE, PREFIX or MANIFEST if `filename` is an S3 URI.
+    s3_kind: str | None = None
+
+
+def plan_load_data(text: str, plan_ctx: PlanContext) -> Plan:
+    """Plan LOAD DATA [LOCAL] INFILE or LOAD DATA FROM S3.
+
+    Raises:
+        MySQLError: 1064, 1146, 1054, 1083, 1115; 1235 for fixed-width fields, PARTITION and LOAD XML.
+    """
+    load = _parse(text, plan_ctx)
+    table = load.table
+    written = {
+        column.name for column in (*load.fields, *(c for c, _ in load.assignments)) if isinstance(column, Column)
+    }
+    plan_ctx.require_on_columns("INSERT", table.database, table.name, written)
+    return LoadPlan(load, plan_ctx)
+
+
+def _parse(text: str, plan_ctx: PlanContext) -> _LoadStatement:
+    cursor = TokenCursor.from_sql(text, backslash_escapes=plan_ctx.settings.backslash_escapes)
+    cursor.expect_word("LOAD")
+    if cursor.peek_word("XML"):
+        raise unsupported("LOAD XML")
+    cursor.expect_word("DATA")
+    cursor.accept_any("LOW_PRIORITY", "CONCURRENT")
+    local = bool(cursor.accept_any("LOCAL"))
+    s3_kind = None
+    if not local and (cursor.accept_word("FROM", "S3") or cursor.accept_word("S3")):
+        s3_kind = cursor.accept_any(*S3_KINDS) or "FILE"
+    else:
+        cursor.expect_word("INFILE")
+    filename = cursor.expect_string()
+    handling = cursor.accept_any("REPLACE", "IGNORE")
+    cursor.expect_word("INTO", "TABLE")
+    database, name = cursor.expect_name()
+    node = exp.Table(
+        this=exp.to_identifier(name, quoted=True), db=exp.to_identifier(database, quoted=True) if database else None
+    )
+    if s3_kind:
+        plan_ctx.require(LOAD_S3_ROLE)
+    elif not local:
+        plan_ctx.require("FILE", database or plan_ctx.database)
+    plan_ctx.require_on_table("INSERT", database or plan_ctx.database, name)
+    if handling == "REPLACE":
+        plan_ctx.require_on_table("DELETE", database or plan_ctx.database, name)
+    table = resolve_table(node, plan_ctx)
+    if cursor.peek_word("PARTITION"):
+        raise unsupported("LOAD DATA with PARTITION")
+    schema = plan_ctx.catalog.databases.get(plan_ctx.database)
+    codec = parse_charset(cursor) or NON_UTF8_CODECS.get(schema.charset if schema is not None else "", "utf-8")
+    delimiters = parse_delimiters(cursor)
+    if delimiters.fixed_width:
+        raise unsupported("LOAD DATA of fixed-width fields")
+    skip_lines = 0
+    if cursor.accept_word("IGNORE"):
+        skip_lines = cursor.expect_integer()
+        if not cursor.accept_any("LINES", "ROWS"):
+            raise cursor.syntax_error()
+    fields = _parse_fields(cursor, table)
+    assignments = _parse_assignments(cursor, table)
+    cursor.expect_end()
+    # As in MySQL, LOCAL implies IGNORE, because the server can't stop a client that is sending a file.
+    ignore = handling == "IGNORE" or (local and handling is None)
+    replace = handling == "REPLACE"
+    return _LoadStatement(
+        table, filename, local, replace, ignore, codec, delimiters, skip_lines, fields, assignments, s3_kind
+    )
+
+
+def _parse_fields(cursor: TokenCursor, table: Table) -> list[Column | str]:
+    if not cursor.accept_op("("):
+        return list(table.visible_columns)
+    fields: list[Column | str] = []
+    while not cursor.accept_op(")"):
+        token = cursor.peek()
+        if token is not None and token.kind == "uservar":
+            fields.append(_VARIABLE + str(cursor.next().value).strip("`").lower())
+        else:
+            fields.append(_resolve_column(table, cursor.expect_ident()))
+        if not cursor.accept_op(","):
+            cursor.expect_op(")")
+            break
+    return fields or list(table.visible_columns)
+
+
+def _resolve_column(table: Table, name: str) -> Column:
+    column = table.column(name)
+    if column is None or column.name == HIDDEN_KEY:
+        raise mysql_error(1054, name, "field list")
+    return column
+
+
+def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, exp.Expression]]:
+    if not cursor.accept_word("SET"):
+        return []
+    assignments: list[tuple[Column, exp.Expression]] = []
+    while True:
+        name = cursor.expect_ident()
+        while cursor.accept_op("."):
+            name = cursor.expect_ident()
+        if cursor.accept_op("=", ":=") is None:
+            raise cursor.syntax_error()
+        start, depth = cursor.position, 0
+        while not cursor.at_end:
+            token = cursor.peek()
+            assert token is not None
+            if token.kind == "op":
+                if depth == 0 and token.text in (",", ";"):
+                    break
+                depth += (token.text == "(") - (token.text == ")")
+            cursor.position += 1
+        source = cursor.text_between(start, cursor.position)
+        tree: Any = parse_one_mysql(f"SELECT {source}", ())
+        assignments.append((_resolve_column(table, name), tree.expressions[0].pop()))
+        if not cursor.accept_op(","):
+            return assignments
+
+
+class LoadPlan:
+    """The `Plan` of a LOAD DATA statement."""
+
+    writes = True
+    is_ddl = False
+    needs_transaction = True
+    cacheable = False
+
+    def __init__(self, load: _LoadStatement, plan_ctx: PlanContext) -> None:
+        self.load, self.plan_ctx = load, plan_ctx
+        self.writer = TableWriter(load.table, plan_ctx)
+        self.expressions = _compile_set_clause(load, plan_ctx)
+        self.columns: list[ResultColumn] | None = None
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        load = self.load
+        if load.local and not self.plan_ctx.services.variables.get("local_infile", ctx):
+            raise mysql_error(3948)
+        await tx.use_table(load.table)
+        ctx.id_from_function = 0
+        loader = _Loader(self, ctx, tx)
+        if load.local:
+            return LocalInfile(load.filename, loader.consume)
+        if load.s3_kind:
+            return await self._load_from_s3(load.s3_kind, ctx, loader)
+        path = resolve_input_file(load.filename, self.plan_ctx, ctx)
+        with path.open("rb") as file:
+            while chunk := await asyncio.to_thread(file.read, _CHUNK_BYTES):
+                await loader.consume(chunk)
+        result = await loader.consume(None)
+        assert result is not None
+        return result
+
+    async def _load_from_s3(self, kind: str, ctx: SessionContext, loader: _Loader) -> Ok:
+        result: Ok | None = None
+        for file in await find_files(S3Requests(self.plan_ctx.services.buckets, ctx), kind, self.load.filename):
+            loader.begin_file()
+            async for block in file.read_blocks():
+                for start in range(0, len(block), _CHUNK_BYTES):
+                    await loader.consume(block[start : start + _CHUNK_BYTES])
+            result = await loader.consume(None)
+        return result or Ok()
+
+
+class _Loader:
+    """One LOAD DATA execution, which consumes bytes and inserts rows in batches."""
+
+    def __init__(self, plan: LoadPlan, ctx: SessionContext, tx: Transaction) -> None:
+        load = plan.load
+        self.load, self.ctx, self.tx = load, ctx, tx
+        self.table, self.began = load.table, ctx.statement_time
+        self.strict = ctx.settings.strict and not load.ignore
+        fields = load.fields
+        self.width = len(fields)
+        self.assigned = [column for column, _ in load.assignments]
+        columns = [f for f in fields if isinstance(f, Column) and f not in self.assigned]
+        target = WritePlan(
+            plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore, inserts=True
+        )
+        self.inserter = ColumnInserter(target, ctx, tx, several=True)
+        self.field_positions = [i for i, f in enumerate(fields) if isinstance(f, Column) and f not in self.assigned]
+        self.field_columns = columns
+        #: True if the fields map one-to-one to columns, with no variables and no SET clause.
+        self.is_direct = self.field_positions == list(range(self.width)) and not load.assignments
+        self.sets_variables = any(isinstance(field, str) for field in fields)
+        self.binary = [i for i, f in enumerate(fields) if isinstance(f, Column) and f.type.name in _BINARY]
+        self.not_null = [(i, f) for i, f in enumerate(fields) if isinstance(f, Column) and _needs_value(f)]
+        self.expressions = plan.expressions
+        self.begin_file()
+        self.line_end = load.delimiters.line_end.encode()
+        self.pending: list[list[Any]] = []
+        self.lines_read = 0
+        simple = self.is_direct and load.codec == "utf-8" and ColumnReader.supports(load.delimiters)
+        self.column_reader = (
+            ColumnReader(load.delimiters, self.width, self.binary) if simple and self.inserter.can_vectorize else None
+        )
+        self.block = bytearray()
+
+    def begin_file(self) -> None:
+        """Start reading a file. IGNORE n LINES applies to each one."""
+        load = self.load
+        self.reader = LineReader(load.delimiters, load.codec, load.skip_lines, limit_bytes=_MAX_LINE_LENGTH)
+
+    async def consume(self, data: bytes | None) -> Ok | None:
+        """Consume a chunk of the file. None marks the end of the file and returns the result.
+
+        Raises:
+            MySQLError: for a bad line, in strict mode without IGNORE.
+        """
+        # Keep the statement's start time until the client has sent the whole file.
+        before, self.ctx.statement_time = self.ctx.statement_time, self.began
+        try:
+            return await self._consume(data)
+        except duckdb.Error as error:
+            if not self.load.local:
+                raise
+            raise map_duckdb_error(error) from None  # the executor has returned, so it can't translate the error
+        finally:
+            self.ctx.statement_time = before
+
+    async def _consume(self, data: bytes | None) -> Ok | None:
+        if self.column_reader is None:
+            await self._load_rows(data)
+        else:
+            self.block += data or b""
+            if len(self.block) >= _BLOCK_BYTES or data is None:
+                await self._load_block(self.column_reader)
+            if data is None:
+                await self._load_rows(None)
+        if data is not None:
+            return None
+        result, counts, warnings = self.inserter.build_result(), self.inserter.counts, len(self.ctx.warnings)
+        skipped = counts.duplicates - counts.deleted
+        info = f"Records: {self.lines_read}  Deleted: {counts.deleted}  Skipped: {skipped}  Warnings: {warnings}"
+        self.ctx.row_count = result.affected_rows
+        return Ok(result.affected_rows, result.insert_id, info, min(warnings, 65535))
+
+    async def _load_block(self, columns: ColumnReader) -> None:
+        """Insert the buffered complete lines, vectorized if possible. An incomplete last line stays buffered."""
+        end = self.line_end
+        last = self.block.rfind(end)
+        split_at = last + len(end) if last >= 0 else 0
+        block = bytes(memoryview(self.block)[:split_at])
+        del self.block[:split_at]
+        if len(self.block) > _MAX_LINE_LENGTH:
+            raise mysql_error(1153)
+        at = 0
+        for _ in range(self.reader.lines_to_skip):
+            end_at = block.find(end, at)
+            at = len(block) if end_at < 0 else end_at + len(end)
+        if at:
+            self.pending += self.reader.feed(block[:at])
+            block = block[at:]
+        if block and self.reader.between_lines:
+            if self.pending:
+                await self._insert_pending()
+            texts = await asyncio.get_running_loop().run_in_executor(None, columns.read_columns, block)
+            if texts is not None and await self.inserter.try_insert_columns(texts):
+                self.lines_read += len(texts[0])
+                return
+        await self._load_rows(block)
+
+    async def _load_rows(self, data: bytes | None) -> None:
+        """Parse `data` line by line, without vectorizing, and insert full batches. None marks the end of the file."""
+        if data is None:
+            if self.block:
+                self.pending += self.reader.feed(bytes(self.block))
+                self.block.clear()
+            self.pending += self.reader.finish()
+        else:
+            self.pending += self.reader.feed(data)
+        if data is None:
+            await self._insert_pending()
+        elif len(self.pending) >= BATCH_ROWS:
+            batched = len(self.pending) // BATCH_ROWS * BATCH_ROWS
+            rest, self.pending = self.pending[batched:], self.pending[:batched]
+            await self._insert_pending()
+            self.pending = rest
+
+    async def _insert_pending(self) -> None:
+        rows, self.pending = self.pending, []
+        for start in range(0, len(rows), BATCH_ROWS):
+            batch = rows[start : start + BATCH_ROWS]
+            time_slice, lines = TimeSlice(self.ctx), list[list[Any]]()
+            for row in batch:
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                lines.append(self._prepare_fields(row))
+            if self.is_direct:
+                await self.inserter.insert_rows(lines)
+            elif self.expressions:
+                columns = await self._apply_set_clause(lines)
+                if not await self.inserter.try_insert_columns(columns):
+                    await self.inserter.insert_rows(list(zip(*columns, strict=True)))
+            else:
+                await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
+
+    def _prepare_fields(self, row: list[Any]) -> list[Any]:
+        """Return one line's values, one per declared field, and assign its user variables."""
+        self.lines_read += 1
+        if len(row) != self.width:
+            row = self._fit_field_count(row)
+        for index in self.binary:
+            if isinstance(row[index], str):
+                row[index] = row[index].encode(self.load.codec, "surrogateescape")
+        for index, column in self.not_null:
+            if row[index] is None:
+                row[index] = self._replace_null(column)
+        for index, value in enumerate(row):
+            if type(value) is str and not value.isascii():
+                row[index] = _to_bytes_if_invalid(value)
+        for field, value in zip(self.load.fields, row, strict=True) if self.sets_variables else ():
+            if isinstance(field, str):
+                self.ctx.user_variables[field[1:]] = value
+        return row
+
+    async def _apply_set_clause(self, lines: list[list[Any]]) -> list[Sequence[Value]]:
+        """Return the lines' converted values as columns, followed by the columns that the SET clause computes."""
+        position = self.table.position
+        input_rows, time_slice = list[tuple[Value, ...]](), TimeSlice(self.ctx)
+        for number, row in enumerate(lines, self.lines_read - len(lines) + 1):
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            input_rows.append(self._build_input_row(row, number))
+        positions = [position[column.name.lower()] for column in self.field_columns]
+        columns: list[Sequence[Value]] = [[row[at] for row in input_rows] for at in positions]
+        expressions = [expression for expression in self.expressions if expression is not None]
+        if any(expression.assigns for expression in expressions):
+            # Variable assignments need line-by-line, left-to-right evaluation.
+            computed = [
+                list(c)
+                for c in zip(*await evaluate_all_in_duckdb(expressions, input_rows, self.ctx, self.tx), strict=True)
+            ]
+        else:
+            computed = [await expression.evaluate_many(input_rows, self.ctx, self.tx) for expression in expressions]
+        for expression in self.expressions:
+            columns.append(Repeated(DEFAULT, len(lines)) if expression is None else computed.pop(0))
+        return columns
+
+    def _build_input_row(self, row: list[Any], number: int) -> tuple[Value, ...]:
+        """Build the SET clause's input row for line `number`: the table's columns, then the variables."""
+        inserter, position = self.inserter, self.table.position
+        values: list[Value] = [None] * len(inserter.writer.columns)
+        for field, value in zip(self.load.fields, row, strict=True):
+            if isinstance(field, Column) and value is not None:
+                at = position[field.name.lower()]
+                values[at] = inserter.converters[at](value, number, self.ctx.warn)
+        return (*values, *(value for field, value in zip(self.load.fields, row, strict=True) if isinstance(field, str)))
+
+    def _fit_field_count(self, row: list[Any]) -> list[Any]:
+        """Pad or truncate a line with the wrong number of fields, and report 1261 or 1262."""
+        if len(row) > self.width:
+            if row[self.width :] != [""]:
+                self._report(mysql_error(1262, self.lines_read))
+            return row[: self.width]
+        full = list(row)
+        for field in self.load.fields[len(row) :]:
+            if isinstance(field, str):
+                full.append(None)
+                continue
+            self._report(mysql_error(1261, self.lines_read))
+            empty = field.nullable and field.default is None
+            full.append(None if empty or field.auto_increment else get_implicit_value(field, for_null=True))
+        return full
+
+    def _replace_null(self, column: Column) -> Value:
+        self._report(mysql_error(1263, column.name, self.lines_read))
+        return get_implicit_value(column, for_null=True)
+
+    def _report(self, error: MySQLError) -> None:
+        if self.strict:
+            raise error
+        self.ctx.warn("Warning", error.errno, error.message)
+
+
+def _needs_value(column: Column) -> bool:
+    return not column.nullable and not column.auto_increment
+
+
+def _to_bytes_if_invalid(text: str) -> str | bytes:
+    """Return `text`, or its bytes if it is not valid UTF-8, so that the column's converter reports the error."""
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        return text.encode("utf-8", "surrogateescape")
+    return text
+
+
+def _compile_set_clause(load: _LoadStatement, plan_ctx: PlanContext) -> list[RowExpression | None]:
+    """Compile the SET clause over a row of the table's columns followed by the variables in field order."""
+    variables = [Column(field, make_string_type()) for field in load.fields if isinstance(field, str)]
+    names = {column.name for column in variables}
+    columns = tuple(c for c in load.table.columns if c.name != HIDDEN_KEY)
+    input_table = dataclasses.replace(load.table, columns=(*columns, *variables), indexes=())
+
+    def variable(node: exp.Expression) -> exp.Expression:
+        if isinstance(node, exp.Parameter) and (name := _VARIABLE + node.name.lower()) in names:
+            return exp.column(exp.to_identifier(name, quoted=True))
+        return node
+
+    return [
+        None
+        if is_default(value)
+        else RowExpression(for_column(value.transform(variable), column, input_table), input_table, plan_ctx)
+        for column, value in load.assignments
+    ]

@@ -1,0 +1,135 @@
+"""SELECT ... INTO OUTFILE and INTO DUMPFILE: write a query's rows to a file on the server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.access.privileges import SELECT_S3_ROLE
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.parser import parse_fingerprint
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import Statement, split
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineWriter, is_text_column
+from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
+from aurora_mysql.sql.statements.dml.files.s3.export import S3ExportPlan, parse_target
+from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_output_file
+from aurora_mysql.sql.statements.select.planner import plan_select
+
+#: Checking one token costs as much as searching this many characters of SQL text.
+_CHARS_PER_TOKEN = 50
+
+
+def is_export(statement: Statement) -> bool:
+    """Return True if the query has INTO OUTFILE or INTO DUMPFILE."""
+    tokens, text = statement.tokens, statement.text
+    if len(text) < _CHARS_PER_TOKEN * len(tokens) and "FILE" not in text.upper() and not statement.bound_positions:
+        return False
+    return any(
+        len(token) == 4 and token.upper() == "INTO" and tokens[at + 1].upper() in ("OUTFILE", "DUMPFILE")
+        for at, token in enumerate(tokens[:-2])
+    )
+
+
+def plan_export(statement: Statement, plan_ctx: PlanContext) -> Plan:
+    """Plan a query with INTO OUTFILE [S3] or INTO DUMPFILE at its end or before its FROM.
+
+    Raises:
+        MySQLError: 1064, 1083, 1115, and as SELECT.
+    """
+    # Only the tokens have the values of parameters and of a stored program's variables.
+    text = " ".join(statement.tokens) if statement.bound_positions or plan_ctx.ctx.programs else statement.text
+    backslash = plan_ctx.settings.backslash_escapes
+    cursor = TokenCursor.from_sql(text, backslash_escapes=backslash)
+    while not (cursor.peek_word("INTO", "OUTFILE") or cursor.peek_word("INTO", "DUMPFILE")):
+        cursor.next()
+    start = cursor.next().start
+    dump = cursor.next().upper == "DUMPFILE"
+    s3_target = parse_target(cursor) if not dump and cursor.accept_word("S3") else None
+    filename = "" if s3_target else cursor.expect_string()
+    codec, delimiters = "utf-8", Delimiters()
+    if not dump and not s3_target:
+        codec = parse_charset(cursor) or codec
+        delimiters = parse_delimiters(cursor)
+    query = f"{text[:start]} {cursor.rest()}"
+    inner = split(query, backslash=backslash)[0]
+    shape = parameterize(inner)
+    tree, _ = parse_fingerprint(shape, inner.text)
+    plan_ctx.params = shape.params
+    plan_ctx.require(SELECT_S3_ROLE if s3_target else "FILE")
+    if s3_target:
+        return S3ExportPlan(plan_select(tree, plan_ctx), shape.params, s3_target, plan_ctx.services.buckets)
+    return ExportPlan(
+        plan_select(tree, plan_ctx), shape.params, plan_ctx, filename, codec, None if dump else delimiters
+    )
+
+
+class ExportPlan:
+    """The `Plan` of an export. `delimiters` is None for DUMPFILE, which writes a single undelimited row."""
+
+    writes = False
+    is_ddl = False
+    needs_transaction = True
+    cacheable = False
+
+    def __init__(
+        self,
+        query: Plan,
+        params: Sequence[Value],
+        plan_ctx: PlanContext,
+        filename: str,
+        codec: str,
+        delimiters: Delimiters | None,
+    ) -> None:
+        self.query, self.params, self.plan_ctx = query, params, plan_ctx
+        self.filename, self.codec, self.delimiters = filename, codec, delimiters
+        self.columns: list[ResultColumn] | None = None
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        path = resolve_output_file(self.filename, self.plan_ctx, ctx)
+        result = await self.query.run(ctx, tx, self.params)
+        assert isinstance(result, ResultSet)
+        writer = LineWriter(
+            self.delimiters or Delimiters("", "", False, "", "", ""),
+            self.codec,
+            [is_text_column(c) for c in result.columns],
+            result.columns,
+        )
+        count = 0
+        partial = path.with_name(f".{path.name}.{ctx.connection_id}")
+        try:
+            with partial.open("wb") as file:
+                if isinstance(result.rows, Sequence):
+                    count = await asyncio.to_thread(_write, file.fileno(), writer, result.rows)
+                else:
+                    async for batch in result.rows:
+                        count += await asyncio.to_thread(_write, file.fileno(), writer, batch)
+            if self.delimiters is None and count > 1:
+                raise mysql_error(1172)
+            partial.chmod(0o640)
+            _publish(partial, path, self.filename)
+        finally:
+            partial.unlink(missing_ok=True)
+        return Ok(count)
+
+
+def _write(file: int, writer: LineWriter, rows: Sequence[Sequence[Value]]) -> int:
+    data = memoryview(b"".join([writer.format_line(row) for row in rows]))
+    while data:
+        data = data[os.write(file, data) :]
+    return len(rows)
+
+
+def _publish(partial: Path, path: Path, name: str) -> None:
+    """Make the complete file appear atomically, without overwriting an existing one."""
+    try:
+        os.link(partial, path)
+    except FileExistsError:
+        raise mysql_error(1086, name) from None

@@ -1,0 +1,355 @@
+"""Plan and execute INSERT and REPLACE, including INSERT ... SELECT, IGNORE and ON DUPLICATE KEY UPDATE."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import nullcontext
+from functools import cached_property, partial
+from typing import Any, Protocol, runtime_checkable
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
+from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.engine.transaction.locking import queue_for_table
+from aurora_mysql.engine.transaction.queries import convert_to_rows
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import collect_rows
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
+from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter, PutColumns
+from aurora_mysql.sql.statements.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
+from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
+from aurora_mysql.sql.statements.dml.view_definition import Namespace
+from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
+from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
+from aurora_mysql.sql.statements.row_writer.row_inserter import BATCH_ROWS, RowInserter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, build_generated_error
+from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.type_rules.result_coercion import convert_rows, find_converters
+
+#: When a batch contains a row that needs the row path, its size is divided by this factor, down to this minimum.
+_BATCH_DIVISOR, MIN_BATCH_ROWS = 8, 100
+
+
+def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
+    """Plan INSERT or REPLACE (``ast.meta["replace"]``), with ``ast.meta["ignore"]``.
+
+    Raises:
+        MySQLError: 1146, 1054, 1110, 1136, 1235 and what expressions raise.
+    """
+    target, names = ast.this, None
+    if isinstance(target, exp.Schema):
+        names = [node.name for node in target.expressions]
+        target = target.this
+    if not isinstance(target, exp.Table):
+        raise unsupported("this INSERT target")
+    table = resolve_table(target, plan_ctx)
+    columns = _resolve_columns(table, names)
+    source = ast.args.get("expression")
+    source = source and unwrap(source)
+    plan = InsertPlan(
+        table, columns, plan_ctx, replace=bool(ast.meta.get("replace")), ignore=bool(ast.meta.get("ignore"))
+    )
+    if target.args.get("partition") is not None:
+        plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), plan_ctx)
+    conflict = ast.args.get("conflict")
+    if conflict is not None:
+        proposed = ProposedRow(
+            table, target.alias_or_name, columns, ast.meta.get("row_alias"), ast.meta.get("row_columns")
+        )
+        namespace = Namespace.of(plan_ctx)
+        assignments = [(item.this, proposed.rewrite(item.expression, namespace)) for item in conflict.expressions]
+        if isinstance(source, exp.Select):
+            source = proposed.add_select_items(source, [value for _, value in assignments], namespace)
+    if isinstance(source, exp.Values):
+        rows = [_get_row_values(row) for row in source.expressions]
+        if not names and not any(rows):
+            plan.targets = []
+        for number, row in enumerate(rows, start=1):
+            if len(row) != len(plan.targets):
+                raise mysql_error(1136, number)
+        rows = [[_adapt_to_column(*pair) for pair in zip(row, plan.targets, strict=True)] for row in rows]
+        plan.params_per_row, plan.tail_params = ast.meta.get("params_per_row", 0), ast.meta.get("tail_params", 0)
+        plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
+        if plan.writer.generated:
+            plan.drop_generated_values()
+    elif isinstance(source, exp.Query):
+        query: Any = source
+        plan_ctx.stores_values = True
+        plan.reads_own_table = any(node.name == table.name for node in source.find_all(exp.Table))
+        plan.query = plan_select(query, plan_ctx, for_write=True)
+        if conflict is not None:
+            proposed.set_extra_types(plan.query.columns or [])
+            plan.extra_columns = proposed.extra_count
+        if plan.query.columns is not None and len(plan.query.columns) != len(columns) + plan.extra_columns:
+            raise mysql_error(1136, 1)
+        for column in columns:
+            plan.writer.refuse_generated(column)
+    else:
+        raise mysql_error(1064, "", 1)
+    if conflict is not None:
+        plan.update = [
+            _compile_assignment(name, value, table, proposed.build_input_table(), plan_ctx)
+            for name, value in assignments
+        ]
+    return plan
+
+
+def _get_row_values(row: exp.Expression) -> list[exp.Expression]:
+    """Return the values of a row written as ``(1, 2)`` or ``ROW(1, 2)``."""
+    cells: list[exp.Expression] = row.expressions if isinstance(row, exp.Tuple) else [row]
+    single = cells[0] if len(cells) == 1 else None
+    is_row = isinstance(single, exp.Anonymous) and str(single.this).upper() == "ROW"
+    return single.expressions if single is not None and is_row else cells
+
+
+def _resolve_columns(table: Table, names: list[str] | None) -> list[Column]:
+    if names is None or not names:
+        return list(table.visible_columns)
+    columns: list[Column] = []
+    for name in names:
+        column = table.column(name)
+        if column is None or column.name == HIDDEN_KEY:
+            raise mysql_error(1054, name, "field list")
+        if column in columns:
+            raise mysql_error(1110, name)
+        columns.append(column)
+    return columns
+
+
+def _adapt_to_column(node: exp.Expression, column: Column) -> exp.Expression:
+    """Adapt an expression to its target column. Literals are left alone, so that they need no evaluation."""
+    return node if isinstance(node, exp.Literal) else for_column(node, column)
+
+
+def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> Any:
+    if isinstance(node, exp.Literal) and node.meta.get("param") is not None:
+        return int(node.meta["param"])
+    return None if is_default(node) else RowExpression(node, table, plan_ctx)
+
+
+def _compile_assignment(
+    name: exp.Expression, value: exp.Expression, table: Table, both: Table, plan_ctx: PlanContext
+) -> tuple[int, RowExpression | None]:
+    """Compile one ON DUPLICATE KEY UPDATE assignment to (position, expression). The expression is None for DEFAULT."""
+    column = table.column(name.name)
+    if column is None or column.name == HIDDEN_KEY:
+        raise mysql_error(1054, name.name, "field list")
+    expression = None if is_default(value) else RowExpression(for_column(value, column, both), both, plan_ctx)
+    return table.position[column.name.lower()], expression
+
+
+#: Bytes of a query's result that are checked and inserted as one batch.
+_BATCH_BYTES = 64 << 20
+#: The batch size when `put_columns` needs all rows in one call. An Arrow string array holds twice as much.
+_MAX_BATCH_BYTES = 1 << 30
+
+#: Column types that store a number and its string form identically.
+_NUMERIC_TYPES = INTEGER_TYPES | {"decimal", "float", "double"}
+
+
+@runtime_checkable
+class ColumnarQuery(Protocol):
+    """A query plan that can return its rows as columns."""
+
+    async def run_columns(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+    ) -> Result | ColumnRows: ...
+
+
+class InsertPlan:
+    """The `Plan` of an INSERT or REPLACE."""
+
+    writes = True
+    is_ddl = False
+    needs_transaction = True
+    cacheable = True
+
+    def __init__(
+        self, table: Table, columns: list[Column], plan_ctx: PlanContext, *, replace: bool, ignore: bool
+    ) -> None:
+        self.table, self.services = table, plan_ctx.services
+        self.writer = TableWriter(table, plan_ctx)
+        self.columns: list[ResultColumn] | None = None
+        self.targets = columns
+        self.replace, self.ignore = replace, ignore
+        self.rows: list[list[Any]] = []
+        #: Number of literals per row, and in ON DUPLICATE KEY UPDATE; the latter follow the first row's.
+        self.params_per_row = self.tail_params = 0
+        self.query: Plan | None = None
+        self.reads_own_table = False
+        self.update: list[tuple[int, RowExpression | None]] | None = None
+        self.extra_columns = 0
+        #: If set, receives vectorized rows instead of the transaction.
+        self.put_columns: PutColumns | None = None
+        #: For each row, the generated columns that have explicit values.
+        self.explicit_generated: list[list[Column]] = []
+
+    def drop_generated_values(self) -> None:
+        """Drop explicit values for generated columns, which MariaDB dumps contain. Strict mode rejects them later."""
+        generated = [(p, c) for p, c in enumerate(self.targets) if c.generated is not None]
+        for sources in self.rows:
+            self.explicit_generated.append([c for p, c in generated if sources[p] is not None])
+            for position, _ in generated:
+                sources[position] = None
+
+    @cached_property
+    def target(self) -> WritePlan:
+        """What the row writer does. It is built at the first execution, when the plan is complete."""
+        positions = [self.table.position[column.name.lower()] for column in self.targets]
+        rows = [[Assignment(*pair) for pair in zip(positions, row, strict=True)] for row in self.rows]
+        for row, columns in zip(rows, self.explicit_generated, strict=False):
+            row[:0] = [
+                Assignment(self.table.position[c.name.lower()], partial(_warn_of_generated, c, self.table))
+                for c in columns
+            ]
+        update = None if self.update is None else [Assignment(*pair) for pair in self.update]
+        # The values of a query that follow those of the columns are for ON DUPLICATE KEY UPDATE.
+        return WritePlan(
+            self.writer, self.targets, rows, update, self.replace, self.ignore, start=len(self.targets), inserts=True
+        )
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        if any(self.explicit_generated) and ctx.settings.strict:
+            self.writer.refuse_generated(next(c for columns in self.explicit_generated for c in columns))
+        await tx.use_table(self.table)
+        ctx.id_from_function = 0
+        one_row, row_params = self.params_per_row + self.tail_params, params
+        several = self.query is not None or len(self.rows) > 1 or len(params) > one_row > 0
+        if self.tail_params:
+            row_params, params = params[:one_row], [*params[: self.params_per_row], *params[one_row:]]
+        inserter = ColumnInserter(self.target, ctx, tx, row_params, several=several)
+        inserter.put_columns = self.put_columns
+        if self.query is not None:
+            async with queue_for_table(tx, self.table) if self.reads_own_table else nullcontext():
+                await self._insert_select(inserter, params)
+            if self.update is not None or self.writer.triggers:
+                inserter.native.set_counts(inserter.counts._replace(last_id=0))  # MySQL then reports only generated ids
+        else:
+            await self._insert_values(inserter, params)
+        return inserter.build_result()
+
+    async def run_columns(
+        self,
+        ctx: SessionContext,
+        tx: Transaction,
+        texts: Sequence[Any],
+        numbers: Sequence[bool],
+        params: Sequence[Value],
+    ) -> Ok | None:
+        """Insert literal rows given as string columns, with the same outcome as the full statement.
+
+        `numbers` flags the columns with non-string literals; `params` belong to the statement with only its first row.
+        Return None, having inserted nothing, if the caller must run the full statement.
+        """
+        if self.query is not None or self.extra_columns or len(texts) != len(self.targets):
+            return None
+        if any(self.explicit_generated):
+            return None
+        if any(
+            is_number and c.type.name not in _NUMERIC_TYPES for is_number, c in zip(numbers, self.targets, strict=True)
+        ):
+            return None
+        await tx.use_table(self.table)
+        ctx.id_from_function = 0
+        inserter = ColumnInserter(self.target, ctx, tx, params, several=True)
+        inserter.expect_rows(len(texts[0]))
+        if not await inserter.try_insert_columns(texts):
+            inserter.release_ids()
+            return None
+        return inserter.build_result()
+
+    async def _insert_select(self, inserter: ColumnInserter, params: Sequence[Value]) -> None:
+        """Insert the query's rows. All are read before the first is written."""
+        assert self.query is not None
+        query = self.query
+        adapt = find_converters(query.columns or (), self.targets)
+        if isinstance(query, ColumnarQuery) and inserter.can_vectorize and not self.extra_columns and not adapt:
+            result: Any = await query.run_columns(inserter.ctx, inserter.tx, params)
+        else:
+            result = await query.run(inserter.ctx, inserter.tx, params)
+        if isinstance(result, ColumnRows):
+            await self._insert_columnar_result(inserter, result)
+            return
+        assert isinstance(result, ResultSet)
+        if isinstance(result.rows, Sequence):
+            rows = result.rows
+        else:
+            rows = await collect_rows(inserter.tx, result.rows)
+        for start in range(0, len(rows), BATCH_ROWS):
+            await inserter.insert_rows(convert_rows(rows[start : start + BATCH_ROWS], adapt))
+
+    async def _insert_columnar_result(self, inserter: ColumnInserter, selected: ColumnRows) -> None:
+        """Insert a columnar query result: vectorized until a batch is declined, then row by row."""
+        size_bytes = max(1, selected.table.nbytes)
+        batch_bytes = _BATCH_BYTES if self.put_columns is None else _MAX_BATCH_BYTES
+        step = max(BATCH_ROWS, len(selected) * batch_bytes // size_bytes)
+        for start in range(0, len(selected), step):
+            batch = selected[start : start + step]
+            assert isinstance(batch, ColumnRows)
+            if await inserter.try_insert_columns(
+                [batch.column(position) for position in range(batch.table.num_columns)]
+            ):
+                continue
+            for row in range(start, len(selected), step):
+                rest = selected[row : row + step]
+                assert isinstance(rest, ColumnRows)
+                rows = await convert_to_rows(inserter.tx, rest)
+                for first in range(0, len(rows), BATCH_ROWS):
+                    await inserter.insert_rows(rows[first : first + BATCH_ROWS])
+            return
+
+    async def _insert_values(self, inserter: ColumnInserter, params: Sequence[Value]) -> None:
+        step = self.params_per_row
+        # The fingerprint omits the row count, so derive it from the number of literals.
+        count = len(params) // step if step else 1
+        inserter.expect_rows(len(self.rows) * count)
+        only_literals = all(type(source) is int for source in self.rows[0])
+        can_vectorize = count > 1 and not self.writer.triggers and not any(self.explicit_generated)
+        if (
+            not step
+            or count == 1
+            or len(self.rows) > 1
+            or not (only_literals or (can_vectorize and uses_only_literals(self.rows[0])))
+        ):
+            await self._insert_values_by_row(inserter, params, range(count))
+            return
+        evaluator = ValuesEvaluator(self.rows[0], params, step, make_runtime_context(self.services, inserter.ctx))
+        first, size = 0, count
+        while first < count:
+            rows = range(first, min(first + size, count))
+            columns = await evaluator.evaluate(rows, inserter.ctx, inserter.tx)
+            if columns is None and len(rows) > MIN_BATCH_ROWS:
+                size = max(len(rows) // _BATCH_DIVISOR, MIN_BATCH_ROWS)  # limit how many rows one bad row slows down
+                continue
+            if columns is None:
+                await self._insert_values_by_row(inserter, params, rows)
+            elif not await inserter.try_insert_columns(columns):
+                for start in range(0, len(rows), BATCH_ROWS):
+                    batch = [values[start : start + BATCH_ROWS] for values in columns]
+                    await inserter.insert_rows(list(zip(*batch, strict=True)))
+            first = rows.stop
+
+    async def _insert_values_by_row(self, inserter: RowInserter, params: Sequence[Value], numbers: range) -> None:
+        """Insert the VALUES rows one by one, so that each row's expressions see the rows before it."""
+        if not (step := self.params_per_row):
+            await inserter.insert_values([params])
+        for start in range(0, len(numbers) if step else 0, BATCH_ROWS):
+            await inserter.insert_values(
+                [params[at * step : (at + 1) * step] for at in numbers[start : start + BATCH_ROWS]]
+            )
+
+
+async def _warn_of_generated(column: Column, table: Table, given: Row, row: Row, run: Run) -> None:
+    run.ctx.warn("Warning", 3105, build_generated_error(column, table).message)

@@ -1,0 +1,364 @@
+"""Plan and execute single-table and multi-table UPDATE."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+import duckdb
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import HIDDEN_KEY, Table, View
+from aurora_mysql.core._native import summarize_update
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.time_slice import clear_in_slices
+from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
+from aurora_mysql.engine.transaction.locking import has_whole_table
+from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.parse.joins import list_tables
+from aurora_mysql.sql.parse.parser import substitute_literals
+from aurora_mysql.sql.plan.locks import Lock, LockRules
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
+from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
+from aurora_mysql.sql.statements.dml.bulk.update import BulkUpdate, ColumnAssignment
+from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
+from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations
+from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
+from aurora_mysql.sql.statements.dml.target_check import is_write_source
+from aurora_mysql.sql.statements.dml.view_checks import substitute_new_values
+from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
+from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
+from aurora_mysql.sql.statements.row_writer.plan import Assignment, Computation, WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
+from aurora_mysql.sql.statements.select.side_effects import Effects
+
+
+@dataclass(slots=True)
+class _Assignment:
+    """One SET item.
+
+    `expression` computes the value from the row as changed so far. Otherwise the value is query column `extra`, or the
+    statement's `stateful` value with that number. `default` marks DEFAULT and `sets_insert_id` marks
+    ``LAST_INSERT_ID(value)``.
+    """
+
+    position: int
+    expression: RowExpression | None = None
+    extra: int = -1
+    stateful: int = -1
+    default: bool = False
+    sets_insert_id: bool = False
+
+
+@dataclass(slots=True)
+class _Target:
+    writer: TableWriter
+    assignments: list[_Assignment] = field(default_factory=list)
+    assigned: set[int] = field(default_factory=set)
+
+
+class UpdatePlan:
+    """The `Plan` of an UPDATE. `query` finds the rows, and `targets` change those of each table."""
+
+    writes = True
+    is_ddl = False
+    needs_transaction = True
+
+    def __init__(
+        self,
+        plan_ctx: PlanContext,
+        query: RowsSql,
+        targets: dict[str, WritePlan],
+        stateful: StatefulWrite | None,
+        mode: LockMode,
+    ) -> None:
+        self._services, self.query, self._stateful, self._mode = plan_ctx.services, query, stateful, mode
+        self.by_alias, self.targets = targets, list(targets.values())
+        self.columns: list[ResultColumn] | None = None
+        self.cacheable, self.ignore = query.cacheable and stateful is None, self.targets[0].ignore
+        #: The vectorized path for large results.
+        self.bulk_update: BulkUpdate | None = None
+        #: The syntax tree, kept if a large update may be replanned so that DuckDB computes the new values.
+        self.statement: exp.Expression | None = None
+
+    @property
+    def program(self) -> RowProgram | None:
+        """The program that finds and locks the rows, if the core can change them without Python."""
+        return None if self.query.locks is None or self._stateful else self.query.locks.program
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        writers = [RowWriter(target, ctx, tx, params, is_lenient=not ctx.settings.strict) for target in self.targets]
+        first = self.targets[0].writer
+        as_columns = self.bulk_update is not None and not first.checks and can_bulk_change(tx, first.table)
+        ctx.id_from_function = 0
+        rows = await find_and_lock_rows(
+            self.query, self._services, ctx, tx, params, as_columns=as_columns, mode=self._mode
+        )
+        if isinstance(rows, ColumnRows):
+            if (counts := await self._try_bulk_update(rows, ctx, tx, params)) is not None:
+                return _build_result(ctx, *counts)
+            rows = list(await self.query.in_key_order(await convert_to_rows(tx, rows)))
+        if self._stateful is not None and self._stateful.has_conditions:
+            row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
+            candidates, rows = rows, []
+            for row in candidates:
+                if not await row_filter.matches(row):
+                    continue
+                if len(writers) > 1:
+                    rows.append(row)
+                else:
+                    await writers[0].run("update", [row])  # the next test sees this row's effects
+        for writer in writers:
+            await writer.run("update", rows)
+        await clear_in_slices(rows)
+        all_counts = [writer.counts for writer in writers]
+        return _build_result(ctx, sum([one.matched for one in all_counts]), sum([one.affected for one in all_counts]))
+
+    async def _try_bulk_update(
+        self, matched: ColumnRows, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+    ) -> tuple[int, int] | None:
+        """Run the vectorized update. Return (matched, changed), or None if nothing was done."""
+        update = self.bulk_update
+        assert update is not None
+        checker = BulkConstraintChecker(ctx, tx)
+        # Under a table lock it is safe to query again and let DuckDB compute the new values.
+        if update.uses_python and self.statement is not None and has_whole_table(tx, update.table):
+            try:
+                plan_ctx = make_runtime_context(self._services, ctx, params)
+                plan = plan_update(substitute_literals(self.statement, params), plan_ctx, in_query=True)
+            except MySQLError:
+                plan = None  # compute the values in Python instead
+            if isinstance(plan, UpdatePlan) and plan.bulk_update is not None:
+                query, services = plan.query, self._services
+                relations = await load_system_tables(query.relations, ctx, services)
+                values = StoredCallRunner(query, ctx, tx, services).bind(params)
+                try:
+                    requeried = await query_columns(
+                        tx, query.sql, values, tables=query.tables, latest=True, relations=relations
+                    )
+                except duckdb.Error:
+                    requeried = matched  # evaluation in Python reports the proper error
+                if isinstance(requeried, ColumnRows) and requeried is not matched:
+                    altered = await plan.bulk_update.run(requeried, checker, ctx, tx, params)
+                    if altered is not None:
+                        return len(requeried), altered
+        altered = None if checker.declined else await update.run(matched, checker, ctx, tx, params)
+        return None if altered is None else (len(matched), altered)
+
+
+def _keeps_keys(target: _Target) -> bool:
+    """Return True if the update can change no unique or referenced value, so that a weaker row lock suffices."""
+    writer, table = target.writer, target.writer.table
+    if writer.triggers.has("BEFORE", "UPDATE"):
+        return False
+    children = writer.engine.catalog.referencing.get((table.database, table.name), ())
+    keys = [*(index.columns for index in writer.unique), *(key.ref_columns for _, key in children)]
+    positions = {table.position.get(name.lower()) for columns in keys for name in columns}
+    return not any(
+        at in target.assigned or column.on_update is not None or column.generated is not None
+        for at, column in enumerate(writer.columns)
+        if at in positions
+    )
+
+
+def _build_result(ctx: SessionContext, matched: int, changed: int) -> Ok:
+    affected_rows, _, info = summarize_update(matched, changed, ctx.found_rows_flag, len(ctx.warnings))
+    return Ok(affected_rows, ctx.id_from_function, info)
+
+
+def _describe_assignment(one: _Assignment, stateful: StatefulWrite | None) -> Assignment:
+    source: RowExpression | Computation | int | None = None if one.default else one.expression
+    if stateful is not None and one.stateful >= 0:
+        source = partial(stateful.compute_value, one.stateful)
+    elif one.extra >= 0:
+        source = one.extra
+    return Assignment(one.position, source, one.sets_insert_id)
+
+
+def _plan_bulk_update(target: _Target, *, ordered: bool, joined: bool) -> BulkUpdate | None:
+    """Return the vectorized path for a single-table update, or None if rows need per-row work."""
+    assigned, writer = target.assignments, target.writer
+    is_simple = not any(a.default or a.sets_insert_id for a in assigned)
+    if not is_simple or writer.triggers or writer.generated or writer.table.temporary:
+        return None
+    assignments = [
+        ColumnAssignment(a.position, extra=a.extra)
+        if a.expression is None
+        else ColumnAssignment(a.position, a.expression.fast, a.expression.reads)
+        for a in assigned
+    ]
+    return BulkUpdate(target.writer, assignments, ordered=ordered, joined=joined)
+
+
+def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = False) -> Plan:
+    """Plan an UPDATE. With `in_query`, the query that finds the rows also computes all their new values.
+
+    Raises:
+        MySQLError: 1054, 1146, 1288, 1235 and expression errors.
+    """
+    source = ast.this
+    with_ = ast.args.get("with_")
+    if not is_write_source(source):
+        raise unsupported("UPDATE of this target")
+    extras: list[exp.Expression] = []
+    effects = Effects.try_find(ast, plan_ctx)
+    state = None if effects is None else begin_stateful_write(ast, source, effects)
+    joins = source.args.get("joins") or []
+    nodes = list(list_tables(source))
+    stored = filter_stored_relations(ast, nodes)
+    views = {node.alias_or_name.lower() for node in stored if _find_view(node, plan_ctx) is not None}
+    tables = {
+        node.alias_or_name: resolve_table(node, plan_ctx) for node in stored if node.alias_or_name.lower() not in views
+    }
+    if not tables:
+        raise mysql_error(1288, source.alias_or_name, "UPDATE")
+    derived = {node.alias_or_name.lower() for node in nodes} - {name.lower() for name in tables}
+    single = not joins and source.args.get("partition") is None
+    targets: dict[str, _Target] = {}
+    earlier = plan_ctx.track_temporary(EarlierAssignments(ast, tables, effects, plan_ctx))
+    #: `reads_assigned`: some value reads a column that an earlier SET item assigned.
+    reads_assigned = False
+    for item in earlier.items:
+        if item.this.text("table").lower() in derived:
+            raise mysql_error(1288, item.this.text("table"), "UPDATE")
+        alias, table = _find_owner(item.this, tables)
+        column = table.column(item.this.name)
+        if column is None or column.name == HIDDEN_KEY:
+            raise mysql_error(1054, item.this.sql(dialect="mysql").replace("`", ""), "field list")
+        if alias not in targets:
+            targets[alias] = _Target(TableWriter(table, plan_ctx))
+            partition = next(node for node in stored if node.alias_or_name == alias).args.get("partition")
+            if partition is not None:
+                targets[alias].writer.add_partition_check(partition_condition(table, partition), plan_ctx)
+        target = targets[alias]
+        reads_assigned = reads_assigned or earlier.is_read_by(alias, item.expression)
+        assignment = _Assignment(table.position[column.name.lower()])
+        value, assignment.sets_insert_id = unwrap_last_insert_id(item.expression)
+        if is_default(value):
+            assignment.default = True
+        else:
+            target.writer.refuse_generated(column)
+            value = plan_ctx.track_temporary(for_column(value, column, table if single else None))
+            is_stateful = effects is not None and effects.is_stateful(value)
+            if (single and not in_query and not is_stateful) or isinstance(value, exp.HexString | exp.BitString):
+                unqualified = plan_ctx.track_temporary(_strip_qualifier(value, source.alias_or_name))
+                assignment.expression = RowExpression.try_compile(unqualified, table, plan_ctx)
+            if assignment.expression is None:
+                if (marked := earlier.try_read_new_row(alias, value)) is not None and state is None:
+                    state = begin_stateful_write(ast, source, Effects(plan_ctx, frozenset(), has_calls=False))
+                value = earlier.substitute(alias, value) if marked is None else marked
+                if state is not None and state.is_stateful(value):
+                    assignment.stateful = len(state.values)
+                    state.values.append(value)
+                else:
+                    assignment.extra = len(extras)
+                    extras.append(value)
+        earlier.add(alias, column.name, item.expression)
+        target.assignments.append(assignment)
+        target.assigned.add(assignment.position)
+    has_expressions = any(one.expression for target in targets.values() for one in target.assignments)
+    statement = (
+        plan_ctx.track_temporary(ast.copy()) if single and not in_query and state is None and has_expressions else None
+    )
+    view_checks = []
+    for view, condition in ast.meta.get("view_checks", ()):
+        view_checks.append((view, len(extras)))
+        extras.append(substitute_new_values(condition, earlier.list_new_values(), tables))
+    plan_ctx.stores_values = True
+    where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
+    if joins and (order is not None or limit is not None):
+        raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
+    mode: LockMode = "U" if all(map(_keeps_keys, targets.values())) else "X"
+    # At READ COMMITTED, only the subqueries of a single-table UPDATE are consistent reads.
+    shared = Lock("S", at_read_committed=bool(joins))
+    written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)
+    names = list(targets)
+    query = translate_rows_query(
+        _strip_joins(source),
+        where,
+        order,
+        limit,
+        extras,
+        plan_ctx,
+        joins=joins,
+        targets=names,
+        with_=with_,
+        state=state,
+        locks=LockRules(shared, shared, {name.lower(): written for name in names}),
+    )
+    width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
+    stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)
+    starts, writes = {one.alias.lower(): one.start for one in query.targets}, dict[str, WritePlan]()
+    for alias, target in targets.items():
+        for assignment in target.assignments:
+            assignment.extra += query.extra_start if assignment.extra >= 0 else 0
+        writes[alias] = WritePlan(
+            target.writer,
+            assignments=[_describe_assignment(one, stateful) for one in target.assignments],
+            ignore=ignore,
+            start=starts[alias.lower()],
+            view_checks=[(view, at + query.extra_start) for view, at in view_checks],
+            has_repeated_rows=bool(joins),
+        )
+    plan = UpdatePlan(plan_ctx, query, writes, stateful, mode)
+    plan.statement = statement
+    if len(targets) == 1 and not (view_checks or ignore or state is not None or (in_query and reads_assigned)):
+        plan.bulk_update = _plan_bulk_update(next(iter(targets.values())), ordered=query.ordered, joined=bool(joins))
+    return plan
+
+
+def stored_values(statement: exp.Expression) -> list[exp.Expression]:
+    """Return the expressions of the SET items, without ``LAST_INSERT_ID()`` around them and without DEFAULT."""
+    values = (unwrap_last_insert_id(item.expression)[0] for item in statement.expressions)
+    return [value for value in values if not is_default(value)]
+
+
+def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:
+    relation = lookup_relation(node, plan_ctx.database, plan_ctx)
+    return relation if isinstance(relation, View) else None
+
+
+def _strip_joins(node: exp.Expression) -> exp.Expression:
+    copy = node.copy()
+    copy.set("joins", None)
+    return copy
+
+
+def _find_owner(column: exp.Expression, tables: dict[str, Table]) -> tuple[str, Table]:
+    """Return the alias and table that an assigned column belongs to. Raises 1054, 1052."""
+    if column.text("table"):
+        for alias, table in tables.items():
+            if alias.lower() == column.text("table").lower():
+                return alias, table
+        raise mysql_error(1054, f"{column.text('table')}.{column.name}", "field list")
+    matches = [(alias, table) for alias, table in tables.items() if table.column(column.name) is not None]
+    if not matches:
+        raise mysql_error(1054, column.name, "field list")
+    if len(matches) > 1:
+        raise mysql_error(1052, column.name, "field list")
+    return matches[0]
+
+
+def _strip_qualifier(node: exp.Expression, alias: str) -> exp.Expression:
+    def strip(inner: exp.Expression) -> exp.Expression:
+        if isinstance(inner, exp.Column) and inner.table.lower() == alias.lower():
+            inner.set("table", None)
+        return inner
+
+    return node.transform(strip)

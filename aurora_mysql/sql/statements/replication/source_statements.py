@@ -1,0 +1,143 @@
+"""The statements that show and purge the binary log, and list its replicas."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterator, Callable
+from contextlib import aclosing
+from functools import partial
+
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
+from aurora_mysql.sql.result_types import from_type
+from aurora_mysql.sql.statements.admin.action import ActionPlan
+from aurora_mysql.sql.statements.admin.set_statement import evaluate
+
+_NUMBERS = frozenset(("position", "file_size", "pos", "server_id", "end_log_pos", "port", "source_id", "master_id"))
+
+
+def _define_columns(names: str) -> list[ResultColumn]:
+    number, text = ColumnType("bigint"), ColumnType("varchar", 256)
+    return [from_type(name, number if name.lower() in _NUMBERS else text) for name in names.split()]
+
+
+def _plan_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.expect_end()
+    plan_ctx.require("REPLICATION CLIENT")
+    services = plan_ctx.services
+    columns = _define_columns("File Position Binlog_Do_DB Binlog_Ignore_DB Executed_Gtid_Set")
+
+    async def run(ctx: SessionContext) -> Result:
+        if (binlog := services.active_binlog) is None:
+            return ResultSet(columns, [])
+        status = await binlog.read_status(ctx)
+        return ResultSet(columns, [(*status.files[-1], "", "", services.add_replicated_gtids(status.gtids))])
+
+    return ActionPlan(run, columns=columns)
+
+
+def _plan_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.expect_end()
+    plan_ctx.require("REPLICATION CLIENT")
+    columns = _define_columns("Log_name File_size Encrypted")
+
+    async def run(ctx: SessionContext) -> Result:
+        if (binlog := plan_ctx.services.active_binlog) is None:
+            raise mysql_error(1381)
+        status = await binlog.read_status(ctx)
+        return ResultSet(columns, [(*file, "Yes" if status.is_encrypted else "No") for file in status.files])
+
+    return ActionPlan(run, columns=columns)
+
+
+def _plan_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    file = cur.expect_string() if cur.accept_word("IN") else ""
+    position = cur.expect_integer() if cur.accept_word("FROM") else 0
+    offset, count = _parse_limit(cur)
+    cur.expect_end()
+    plan_ctx.require("REPLICATION SLAVE")
+    columns = _define_columns("Log_name Pos Event_type Server_id End_log_pos Info")
+
+    async def stream(ctx: SessionContext) -> AsyncIterator[list[Row]]:
+        if (binlog := plan_ctx.services.active_binlog) is None:
+            return
+        seen = 0
+        async with aclosing(binlog.list_events(ctx, file, position)) as batches:
+            async for rows in batches:
+                yield rows[max(offset - seen, 0) : offset + count - seen]
+                seen += len(rows)
+                if seen >= offset + count:
+                    return
+
+    async def run(ctx: SessionContext) -> Result:
+        return ResultSet(columns, stream(ctx))
+
+    return ActionPlan(run, columns=columns)
+
+
+def _parse_limit(cur: TokenCursor) -> tuple[int, int]:
+    """Return the offset and the row count of an optional LIMIT clause."""
+    if not cur.accept_word("LIMIT"):
+        return 0, sys.maxsize
+    first = cur.expect_integer()
+    if cur.accept_op(","):
+        return first, cur.expect_integer()
+    return cur.expect_integer() if cur.accept_word("OFFSET") else 0, first
+
+
+def _plan_replicas(headings: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.expect_end()
+    plan_ctx.require("REPLICATION SLAVE")
+    services, columns = plan_ctx.services, _define_columns(headings)
+
+    async def run(ctx: SessionContext) -> Result:
+        own_id = services.variables.global_value("server_id")
+        rows = [
+            (*session.registered_replica, own_id, str(session.user_variables.get("slave_uuid", "")))
+            for session in services.processes
+            if session.registered_replica is not None
+        ]
+        return ResultSet(columns, rows)
+
+    return ActionPlan(run, columns=columns)
+
+
+def _plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    plan_ctx.require("BINLOG_ADMIN")
+    services, to_file, before = plan_ctx.services, None, ""
+    if cur.expect_any("TO", "BEFORE") == "TO":
+        to_file = cur.expect_string()
+        cur.expect_end()
+    else:
+        before = cur.rest().rstrip("; ")
+
+    async def run(ctx: SessionContext) -> None:
+        if not services.engine.is_writer:
+            raise mysql_error(1836)
+        before_s = 0
+        if to_file is None:
+            before_s = await evaluate(f"UNIX_TIMESTAMP(CAST({before}\nAS DATETIME(6)))", services, ctx)
+            if before_s is None:
+                raise mysql_error(1210, "PURGE LOGS BEFORE")
+        if (binlog := services.active_binlog) is not None:
+            await binlog.purge(ctx, to_file=to_file, before_us=int(before_s * 1_000_000))
+
+    return ActionPlan(run)
+
+
+PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext], Plan]] = {
+    ("SHOW", "MASTER", "STATUS"): _plan_status,
+    ("SHOW", "BINARY", "LOG", "STATUS"): _plan_status,
+    ("SHOW", "BINARY", "LOGS"): _plan_files,
+    ("SHOW", "MASTER", "LOGS"): _plan_files,
+    ("SHOW", "BINLOG", "EVENTS"): _plan_events,
+    ("SHOW", "REPLICAS"): partial(_plan_replicas, "Server_Id Host Port Source_Id Replica_UUID"),
+    ("SHOW", "SLAVE", "HOSTS"): partial(_plan_replicas, "Server_id Host Port Master_id Slave_UUID"),
+    ("PURGE", "BINARY", "LOGS"): _plan_purge,
+    ("PURGE", "MASTER", "LOGS"): _plan_purge,
+}

@@ -1,0 +1,32 @@
+"""Parses the expressions and defaults that the catalog stores as text."""
+
+from __future__ import annotations
+
+import sqlglot
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.lower.duckdb.literals import literal_bytes
+from aurora_mysql.sql.result import Value
+
+
+def parse_stored_expression(text: str) -> exp.Expression:
+    tree = sqlglot.parse_one(f"SELECT {text}", dialect="mysql")
+    allow_old_syntax(tree)
+    node: exp.Expression = tree.expressions[0]
+    return node.pop()
+
+
+def parse_default_literal(column: Column) -> Value:
+    """Parse a literal default, which the catalog stores as SQL text: 'abc', 5, NULL, b'1'."""
+    node = parse_stored_expression(column.default or "NULL")
+    if isinstance(node, exp.Null):
+        return None
+    if isinstance(node, exp.Neg):
+        return "-" + str(node.this.this)
+    if isinstance(node, exp.HexString | exp.BitString):
+        return literal_bytes(node)
+    if isinstance(node, exp.Boolean):
+        return int(node.this)
+    return str(node.this) if isinstance(node, exp.Literal) else (column.default or "").strip("'")

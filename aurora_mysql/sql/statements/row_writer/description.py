@@ -1,0 +1,252 @@
+"""Describes a table to the row writer. `core/native/src/write/description.rs` defines the format."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, key_collations, needs_collation_key, quote
+from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, ColumnType, ForeignKey, Index, Table
+from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
+from aurora_mysql.catalog.values.multi_valued import describe_element_type, is_multi_valued
+from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.core import _native
+from aurora_mysql.engine.auto_increment import max_auto_increment
+from aurora_mysql.engine.keys import Key, make_normalizer
+from aurora_mysql.engine.ordering import MAX_BYTES
+from aurora_mysql.engine.transaction.queries import find_by_columns, run_query
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.lower.rows.assembler import Assembler, Data
+from aurora_mysql.sql.lower.rows.searches import describe_index, describe_parts
+from aurora_mysql.sql.plan.indexes import describe_indexes
+from aurora_mysql.sql.statements.row_writer.foreign_keys import list_children
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
+
+#: Returns the newest rows that may have some values.
+Search = Callable[[Transaction, Row], Awaitable[Sequence[Row]]]
+
+_ACTIONS = {"CASCADE": "Cascade", "SET NULL": "SetNull"}
+_BINARY_TYPES = ("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob")
+_CHARACTER_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+
+
+class TableDescription:
+    """A table as the sessions with some settings write it. The lists hold what the writer's requests refer to."""
+
+    def __init__(self, writer: TableWriter, ctx: SessionContext) -> None:
+        self._table, self._related, catalog = writer.table, writer.related, writer.engine.catalog_of(ctx)
+        self._code, self._programs = Assembler(0, ctx.settings.tzinfo), list[_native.Program]()
+        self._postpones = ctx.postponed_keys is not None
+        self.normalizers: list[Callable[[Row], Key]] = []
+        self.searches: list[Search | Index] = []
+        table, initial = writer.table, writer.list_initial_values(ctx.settings)
+        self.children = () if table.temporary else list_children(catalog, ctx, table)
+        indexed = {name.lower() for index in table.indexes for name in index.columns}
+        auto = None if writer.auto is None else [writer.auto_position, max_auto_increment(writer.auto)]
+        definition = {
+            "identity": self._describe_identity(table),
+            "columns": [
+                {
+                    "storage": _describe_storage(column.type, ctx.settings),
+                    "is_nullable": column.nullable,
+                    "is_indexed": column.name.lower() in indexed,
+                    "default": writer.describe_default(column, is_exact, self._programs),
+                    "generated": next((e.describe(self._programs) for p, e in writer.generated if p == at), None),
+                    "has_update_time": column.on_update is not None,
+                }
+                for at, (column, (_, is_exact)) in enumerate(zip(writer.columns, initial, strict=True))
+            ],
+            "has_hidden_key": table.key_columns == (HIDDEN_KEY,),
+            "auto_increment": auto,
+            "unique": list(map(self._describe_unique, writer.claimed)),
+            "checks": [
+                {"condition": condition.describe(self._programs), "accepts_null": errno != 1369}
+                for _, errno, condition in writer.checks
+            ],
+            "parents": [
+                self._describe_parent(key, catalog.table(key.ref_database, key.ref_table)) for key in table.foreign_keys
+            ],
+            "children": [self._describe_child(*child) for child in self.children],
+            "triggers": writer.triggers.list_events(),
+        }
+        values = (*[value for value, _ in initial], *[None] * (len(table.columns) - len(initial)))
+        self._arguments = json.dumps(definition), self._code.finish().native, self._programs, values
+        self.native = self.copy_native()
+        del self._code
+
+    def copy_native(self) -> _native.TableDescription:
+        """Return a new native description. Each foreign key gets its own, so that they form no reference cycle."""
+        return _native.TableDescription(*self._arguments)
+
+    def _describe_identity(self, table: Table) -> Data:
+        self._related[table.id] = table
+        return {"id": table.id, "key": self._describe_key(table, table.key_columns)}
+
+    def _describe_key(self, table: Table, names: Sequence[str], index: Index | None = None) -> Data:
+        positions, call = _find_positions(table, names), None
+        has_prefixes = index is not None and any(part.length is not None for part in index.parts)
+        if has_prefixes or not _has_native_keys(table, positions):
+            call, normalize = len(self.normalizers), make_normalizer(table, names)
+            cut: Callable[[Row], Sequence[Any]] = tuple if index is None else index.truncate_to_prefixes
+            self.normalizers.append(lambda values: normalize(cut(values)))
+        return {"parts": describe_parts(self._code, table, positions, is_sorted=False), "call": call}
+
+    def _describe_lookup(self, table: Table, names: Sequence[str], search: Search | Index, *, is_native: bool) -> Data:
+        self.searches.append(search)
+        indexes, positions, index = describe_indexes(table), _find_positions(table, names), None
+        if is_native and _has_native_keys(table, positions):
+            ordered = [
+                number for columns, number in indexes.layout.in_order.items() if columns[: len(names)] == positions
+            ]
+            if positions in indexes.layout.by_values:
+                index = describe_index(
+                    self._code, table, indexes.layout.by_values[positions].number, positions, is_sorted=False
+                )
+            elif ordered:
+                index = describe_index(self._code, table, ordered[0], positions, is_sorted=True)
+        return {"index": index, "call": len(self.searches) - 1}
+
+    def _describe_unique(self, index: Index) -> Data:
+        if index.kind == UNIQUE_MULTI_VALUED:
+            return self._describe_unique_elements(index)
+        table, is_primary = self._table, index is self._table.key_index
+        key = self._describe_key(table, index.columns, None if is_primary else index)
+        lookup = self._describe_lookup(table, index.columns, index, is_native=key["call"] is None and not is_primary)
+        return {"name": None if is_primary else index.name, "key": key, "lookup": lookup, "is_multi_valued": False}
+
+    def _describe_unique_elements(self, index: Index) -> Data:
+        """Describe a multi-valued index, whose array is the first column of its key."""
+        table, layout = self._table, describe_indexes(self._table).layout
+        number, by_name = layout.inverted[index.name], {part.column.lower(): part for part in index.parts}
+        positions = layout.inversions[number].positions
+        index = replace(index, parts=tuple(by_name[table.columns[at].name.lower()] for at in positions))
+        searched = 1 if any(part.length for part in index.parts) else len(layout.indexes[number])
+        self.searches.append(partial(_find_by_element, table, positions[0]))
+        stored = describe_index(self._code, table, number, positions[:searched], is_sorted=True)
+        key, lookup = self._describe_key(table, index.columns, index), {"index": stored, "call": len(self.searches) - 1}
+        return {"name": index.name, "key": key, "lookup": lookup, "is_multi_valued": True}
+
+    def _describe_parent(self, key: ForeignKey, parent: Table | None) -> Data:
+        names, own = list(key.ref_columns), list(key.columns)
+        is_primary = parent is not None and sorted(map(str.lower, names)) == sorted(map(str.lower, parent.key_columns))
+        if parent is not None and is_primary:
+            by_name = dict(zip(map(str.lower, names), own, strict=True))
+            names, own = list(parent.key_columns), [by_name[name.lower()] for name in parent.key_columns]
+        if parent is None or not all(map(parent.column, names)):
+            missing = self._describe_link(key, (self._table, own), (self._table, own), is_parent=True)
+            return {**missing, "other": None}
+        return {
+            **self._describe_link(key, (parent, names), (self._table, own), is_parent=True),
+            "is_primary": is_primary,
+        }
+
+    def _describe_child(self, child: Table, key: ForeignKey) -> Data:
+        return self._describe_link(key, (self._table, key.ref_columns), (child, key.columns), is_parent=False)
+
+    def _describe_link(
+        self,
+        key: ForeignKey,
+        parent: tuple[Table, Sequence[str]],
+        child: tuple[Table, Sequence[str]],
+        *,
+        is_parent: bool,
+    ) -> Data:
+        """Describe a foreign key whose other table is the parent or the child."""
+        own, other = (child, parent) if is_parent else (parent, child)
+        types = [[table.columns[at].type for at in _find_positions(table, names)] for table, names in (parent, child)]
+        # With foreign_key_checks off, DDL can leave a key whose columns don't match.
+        is_alike = all(one.collation == two.collation for one, two in zip(*types, strict=True))
+        is_alike = is_alike and not any(
+            has_old_keys(table) and one.collation for one in types[0] for table, _ in (parent, child)
+        )
+        search = partial(_find_by_columns, *other, key_collations(*parent))
+        return {
+            "name": key.name,
+            "other": self._describe_identity(other[0]),
+            "positions": _find_positions(*own),
+            "other_positions": _find_positions(*other),
+            "referenced": self._describe_key(*parent),
+            "is_primary": False,
+            "lookup": self._describe_lookup(*other, search, is_native=is_alike),
+            "on_delete": _ACTIONS.get(key.on_delete, "Restrict"),
+            "on_update": _ACTIONS.get(key.on_update, "Restrict"),
+            "has_other_types": types[0] != types[1],
+            "locks_only_key": self._postpones,
+            "postpones": [
+                self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
+            ],
+        }
+
+
+def describe_table(writer: TableWriter, ctx: SessionContext) -> TableDescription:
+    key = ctx.settings, ctx.postponed_keys is None
+    description: TableDescription | None = writer.descriptions.get(key)
+    if description is None:
+        description = writer.descriptions[key] = TableDescription(writer, ctx)
+    return description
+
+
+def _find_positions(table: Table, names: Sequence[str]) -> tuple[int, ...]:
+    return tuple([table.position[name.lower()] for name in names])
+
+
+def _has_native_keys(table: Table, positions: Sequence[int]) -> bool:
+    """Return whether the core can compute the equality keys of columns: not of wide decimals or of older releases."""
+    columns = [table.columns[at] for at in positions]
+    keyed = filter(needs_collation_key, columns)
+    return all(not is_wide(one.type) and key_collation(table, one) == one.type.collation for one in keyed)
+
+
+async def _find_by_columns(
+    table: Table, names: Sequence[str], collations: Sequence[str | None], tx: Transaction, values: Row
+) -> list[Row]:
+    return await find_by_columns(tx, table, names, values, collations)
+
+
+async def _find_by_element(table: Table, position: int, tx: Transaction, values: Row) -> Sequence[Row]:
+    """Find the rows with an element in DuckDB, as all searches do until the row store has the table."""
+    if (stored := tx.engine.row_store.table(table.id)) is not None:
+        stored.policy.want()
+        await tx.engine.row_store.load(stored)
+    names, array = ", ".join(quote(column.name) for column in table.columns), quote(table.columns[position].name)
+    sql = f"SELECT {names} FROM {table.physical_name} WHERE json_contains({array}, CAST($1 AS VARCHAR))"
+    return (await run_query(tx, sql, values[:1], tables=[table], latest=True)).rows
+
+
+def _describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
+    """Return the `Storage` with which the core converts the usual values of a column."""
+    name, scale = declared.name, declared.scale or 0
+    length = TEXT_BYTES.get(name, 1 if declared.length is None else declared.length)
+    storage: Data = "Other"
+    if (name, declared.unsigned) in INTEGER_RANGES:
+        storage = {"Int": dict(zip(("min", "max"), INTEGER_RANGES[name, declared.unsigned], strict=True))}
+    elif name == "decimal":
+        storage = {"Decimal": {"precision": declared.length or 10, "scale": scale, "is_unsigned": declared.unsigned}}
+    elif name in ("double", "float") and declared.scale is None and not declared.unsigned:
+        storage = name.title()
+    elif name in _CHARACTER_TYPES and (max_byte := MAX_BYTES.get(declared.charset or "")):
+        limits = {"max_length": length, "counts_chars": name not in TEXT_BYTES, "max_byte": max_byte}
+        storage = {"Text": {**limits, "trims": name == "char"}}
+    elif name in _BINARY_TYPES:
+        storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
+    elif name == "enum":
+        # A member may have bytes that are not UTF-8.
+        storage = {"Enum": [one for one in declared.values if one.encode(errors="replace").decode() == one]}
+    elif name == "bit":
+        storage = {"Bit": length}
+    elif is_multi_valued(declared):
+        storage = {"Elements": describe_element_type(declared)}
+    elif name in ("point", "geometry"):
+        storage = {"Point": declared.srid}
+    elif name in ("date", "json"):
+        storage = name.title()
+    elif name in ("datetime", "timestamp"):
+        rounds = not settings.date_rules.truncates_fractions
+        storage = {"DateTime": {"digits": scale, "rounds": rounds, "is_timestamp": name == "timestamp"}}
+    return storage

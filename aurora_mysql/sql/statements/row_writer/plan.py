@@ -1,0 +1,131 @@
+"""Describes to the row writer what a statement does to one table."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.core import _native
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.statements.row_expressions.row_expression import PYTHON_ONLY, RowExpression
+from aurora_mysql.sql.statements.row_writer.description import TableDescription
+from aurora_mysql.sql.statements.row_writer.postgresql_columns import refuse_unchecked
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
+
+#: Computes a value from the input row and the table's row so far.
+Computation = Callable[[Row, Row, Run], Awaitable[Value]]
+
+
+@dataclass(frozen=True, slots=True)
+class Assignment:
+    """Gives a column a value. A number takes it from the input row, and None is DEFAULT.
+
+    `sets_insert_id` stands for ``LAST_INSERT_ID()`` around the value.
+    """
+
+    position: int
+    source: int | RowExpression | Computation | None
+    sets_insert_id: bool = False
+
+    @property
+    def needs_python(self) -> bool:
+        is_native = (
+            not self.source.needs_python if isinstance(self.source, RowExpression) else not callable(self.source)
+        )
+        return self.sets_insert_id or not is_native
+
+
+@dataclass(eq=False)
+class WritePlan:
+    """The attributes are those of `Rules` in `core/native/src/write/description.rs`, except for these:
+
+    Attributes:
+        targets: the columns for which an input row of INSERT has values.
+        view_checks: the name of each view, and where an input row says whether the changed row stays in it.
+        inserts: the plan is that of MySQL's INSERT, REPLACE or LOAD DATA.
+    """
+
+    writer: TableWriter
+    targets: Sequence[Column] = ()
+    new_rows: Sequence[Sequence[Assignment]] = ()
+    assignments: Sequence[Assignment] | None = None
+    replace: bool = False
+    ignore: bool = False
+    start: int = 0
+    view_checks: Sequence[tuple[str, int]] = ()
+    has_repeated_rows: bool = False
+    checks_nulls_last: bool = False
+    checks_parents_last: bool = False
+    uses_sequence: bool = False
+    has_documents: bool = False
+    inserts: bool = False
+    _native_plans: dict[TableDescription, _native.WritePlan] = field(default_factory=dict, init=False)
+
+    def __post_init__(self) -> None:
+        if self.writer.checks_postgresql_types:
+            refuse_unchecked([*self.targets, *(self.writer.columns[one.position] for one in self.assignments or ())])
+            if self.inserts:
+                refuse_unchecked(one for one in self.writer.columns if one.postgresql and one.postgresql.needs_value)
+
+    @cached_property
+    def positions(self) -> list[int]:
+        return [self.writer.table.position[column.name.lower()] for column in self.targets]
+
+    @cached_property
+    def calls(self) -> list[Assignment]:
+        """All assignments, by the numbers in the writer's requests. Those of SET come first."""
+        given = [Assignment(position, at) for at, position in enumerate(self.positions)]
+        return [*(self.assignments or ()), *given, *[one for row in self.new_rows for one in row]]
+
+    def list_expressions(self) -> Iterator[RowExpression]:
+        return (one.source for one in self.calls if isinstance(one.source, RowExpression))
+
+    def get_native(self, description: TableDescription, ctx: SessionContext) -> _native.WritePlan:
+        """Return the plan for any literals. Python computes the values whose programs depend on the literals."""
+        if description not in self._native_plans:
+            self._native_plans[description] = self.build_native(description, ctx, None)
+        return self._native_plans[description]
+
+    def build_native(
+        self, description: TableDescription, ctx: SessionContext, params: Sequence[Value] | None
+    ) -> _native.WritePlan:
+        """Build the plan, with `params` for the literals that the programs of its expressions depend on."""
+        programs, constants = list[_native.Program](), list[Value]()
+
+        def describe_source(one: Assignment) -> Data:
+            source = one.source
+            if one.sets_insert_id or callable(source):
+                return {"Computed": PYTHON_ONLY}
+            if not isinstance(source, RowExpression):
+                return "Default" if source is None else {"Input": source}
+            if source.is_literal and not source.needs_python:
+                constants.append(source.literal_value)
+                return {"Literal": min(source.literals)} if source.literals else {"Constant": len(constants) - 1}
+            return {"Computed": source.describe(programs, None if params is None else (params, ctx))}
+
+        calls = (
+            {"position": one.position, "source": describe_source(one), "call": at} for at, one in enumerate(self.calls)
+        )
+        rules = {
+            "assignments": None if self.assignments is None else [next(calls) for _ in self.assignments],
+            "given": [next(calls) for _ in self.targets],
+            "new_rows": [[next(calls) for _ in row] for row in self.new_rows],
+            "omitted": sorted(set(range(len(self.writer.columns))).difference(self.positions)),
+            "is_replace": self.replace,
+            "zero_generates_id": ctx.settings.zero_generates_id,
+            "start": self.start,
+            "view_checks": [at for _, at in self.view_checks],
+            "has_repeated_rows": self.has_repeated_rows,
+            "checks_nulls_last": self.checks_nulls_last,
+            "checks_parents_last": self.checks_parents_last,
+            "uses_sequence": self.uses_sequence,
+            "has_documents": self.has_documents,
+        }
+        return _native.WritePlan(description.native, json.dumps(rules), programs, tuple(constants))

@@ -1,0 +1,275 @@
+"""Runs the row writer on the event loop, and answers its requests."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Sequence
+from typing import Any, Literal, NoReturn
+
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
+from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rows.own_rows import check_size_limit
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import check_writer, expand_other_writers, wait_for_lock
+from aurora_mysql.engine.transaction.read_view import sees_newest
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.parameters import statement_time
+from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.triggers import check_not_busy
+from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
+from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
+from aurora_mysql.sql.statements.row_writer.description import describe_table
+from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, is_ignorable
+
+#: Stands for the keyword DEFAULT in an input row.
+DEFAULT: Any = object()
+
+#: `core/native/src/write/operation.rs` describes them.
+Operation = Literal[
+    "insert", "insert_values", "update", "delete", "build", "add", "replace", "overwrite", "remove", "cascade",
+    "require_parents", "claim", "generate_ids", "skip_past",
+]  # fmt: skip
+Rows = Sequence[Row]
+
+#: The number of input values that one operation takes, because encoding them blocks the event loop.
+_VALUES_PER_OPERATION = 10_000
+_EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
+
+
+class RowWriter:
+    """One execution of a `WritePlan`.
+
+    Each request of the core calls the method `_on_<name>` with the writer of the table that it concerns: the
+    statement's own, or one that a cascade has reached. The answer is a list of rows.
+    """
+
+    def __init__(
+        self,
+        plan: WritePlan,
+        ctx: SessionContext,
+        tx: Transaction,
+        params: Sequence[Value] = (),
+        *,
+        is_lenient: bool = False,
+    ) -> None:
+        """With `is_lenient`, NULL in a NOT NULL column becomes the implicit default, as it does with IGNORE."""
+        check_not_busy(plan.writer.table, ctx)
+        self.plan, self.writer, self.ctx, self.tx, self.params = plan, plan.writer, ctx, tx, params
+        self._is_lenient, self._time_slice = is_lenient or plan.ignore, TimeSlice(ctx)
+        self._inputs: Sequence[Sequence[Value]] = ()
+        #: For some unique indexes, locked values that no committed row has.
+        self._free_values: dict[str, set[Key]] = {}
+        self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
+        options = WriterOptions(
+            ctx.found_rows_flag,
+            foreign_keys.checks_parents(ctx),
+            (statement_time(ctx) - _EPOCH) // _MICROSECOND,
+            None if ctx.has_plain_ids else self._id_step,
+            get_max_string_bytes(ctx),
+        )
+        native_plan = plan.get_native(describe_table(plan.writer, ctx), ctx)
+        self.native = _native.RowWriter(native_plan, tx.handle, params if plan.assignments else (), DEFAULT, options)
+
+    @property
+    def counts(self) -> WriteCounts:
+        return WriteCounts(*self.native.get_counts())
+
+    async def run(self, operation: Operation, inputs: Sequence[Sequence[Value]]) -> list[Row]:
+        """Carry out an operation for each input row, and return the rows that it produces.
+
+        Raises:
+            MySQLError: a violated constraint, a lock wait's error, or an error of a value or a trigger.
+        """
+        results: list[Row] = []
+        count = max(_VALUES_PER_OPERATION // (len(inputs[0]) + 1), 1) if inputs else 1
+        for start in range(0, len(inputs), count):
+            self._inputs = inputs[start : start + count]
+            step = self.native.start(operation, self._inputs)
+            while True:
+                if self._time_slice.is_over():
+                    await self._time_slice.yield_now()
+                if isinstance(step, list):
+                    break
+                step = await self._answer(*step)
+            results += step
+        return results
+
+    async def _answer(self, name: str, table_id: int | None, arguments: Sequence[Any]) -> Any:
+        writer = self.writer if table_id is None else self.writer.get_child(table_id, self.ctx)
+        try:
+            answer = await getattr(self, "_on_" + name)(writer, *arguments)
+        except MySQLError as error:
+            if not self.plan.ignore or not is_ignorable(error):
+                raise
+            self.ctx.warn("Warning", error.errno, error.message)
+            return self.native.skip_row()
+        return self.native.answer(answer)
+
+    # -- tables and waits ---------------------------------------------------------------------------------------------
+
+    async def _on_open(self, writer: TableWriter, table_id: int, mode: LockMode | None) -> None:
+        table = writer.related[table_id]
+        if mode is not None:
+            check_writer(self.tx, table, mode)
+        await self.tx.use_table(table)
+        await self.tx.own_rows(table).expand_in_slices()
+
+    async def _on_describe(self, writer: TableWriter) -> _native.TableDescription:
+        return describe_table(writer, self.ctx).copy_native()
+
+    async def _on_wait(self, _: TableWriter) -> None:
+        await wait_for_lock(self.tx)
+
+    async def _on_pause(self, _: TableWriter) -> None:
+        await self._time_slice.yield_now()
+
+    async def _on_check_size(self, _: TableWriter) -> None:
+        check_size_limit(self.tx.handle)
+
+    async def _on_expand_others(self, writer: TableWriter, table_id: int) -> None:
+        await expand_other_writers(self.tx, writer.related[table_id])
+
+    async def _on_fire(self, writer: TableWriter, timing: int, event: int, old: Row, new: Row) -> Rows:
+        kind = ("BEFORE", "AFTER")[timing], ("INSERT", "UPDATE", "DELETE")[event]
+        return [await writer.triggers.fire(*kind, old or None, new or None, self.ctx, self.tx)]
+
+    # -- rows that the row store can't find ---------------------------------------------------------------------------
+
+    async def _on_normalize(self, writer: TableWriter, call: int, values: Row) -> Rows:
+        return [describe_table(writer, self.ctx).normalizers[call](values)]
+
+    async def _on_find(self, writer: TableWriter, call: int, values: Row) -> Rows:
+        search = describe_table(writer, self.ctx).searches[call]
+        if not isinstance(search, Index):
+            return await search(self.tx, values)
+        return await self._find_unique(writer.table, search, writer.normalize(search, values))
+
+    async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
+        return await self._find_unique(table := writer.related[table_id], table.key_index, key)
+
+    async def _find_unique(self, table: Table, index: Index | None, value: Key) -> Rows:
+        is_free = index is not None and table is self.writer.table and value in self._free_values.get(index.name, ())
+        row = await find_unique(self.tx, table, index, value, is_only_own=is_free)
+        return () if row is None else (row,)
+
+    async def _on_require_single_row(self, writer: TableWriter, key: Key) -> None:
+        await find_duplicated_keys(self.tx, writer.table)
+        self.tx.refuse_duplicated(writer.table, key)
+
+    async def _on_has_stale_view(self, _: TableWriter) -> Rows:
+        return [(int(self.has_stale_view()),)]
+
+    def has_stale_view(self) -> bool:
+        """Return whether the table has committed changes that the transaction's read view doesn't show."""
+        return bool(self.tx.snapshot_lsn) and not sees_newest(self.tx, [self.writer.table])
+
+    # -- values -------------------------------------------------------------------------------------------------------
+
+    async def _convert(self, writer: TableWriter, position: int, value: Value, number: int) -> Rows:
+        if is_large_json(writer.columns[position], value):
+            value = await parse_json_in_thread(value)
+        convert = writer.get_converters(self.ctx, lenient=self.plan.ignore)[position]
+        return [(None if value is None else convert(value, max(number, 1), self.ctx.warn),)]
+
+    async def _on_store(self, writer: TableWriter, call: int, at: int, position: int, number: int, row: Row) -> Rows:
+        assignment, given = self.plan.calls[call], self._inputs[at]
+        if isinstance(source := assignment.source, RowExpression):
+            literals = self.params if call < len(self.plan.assignments or ()) else given
+            value = await source.evaluate(row, literals, self.ctx, self.tx)
+        elif isinstance(source, int):
+            value = given[source]
+        else:
+            assert source is not None
+            value = await source(tuple(given), row, Run(self.ctx, self.tx, self.params))
+        if assignment.sets_insert_id:
+            set_last_insert_id(self.ctx, value)
+        return await self._convert(writer, position, value, number)
+
+    async def _on_store_default(self, writer: TableWriter, position: int, number: int, row: Row) -> Rows:
+        value = await writer.compute_default(writer.columns[position], row, self.ctx, self.tx, self.plan.ignore)
+        return await self._convert(writer, position, value, number)
+
+    async def _on_store_generated(
+        self, writer: TableWriter, position: int, number: int, allows_null: int, row: Row
+    ) -> Rows:
+        value = await dict(writer.generated)[position].evaluate(row, (), self.ctx, self.tx)
+        if value is None and not allows_null:
+            return await self._on_replace_null(writer, position)
+        return await self._convert(writer, position, value, number)
+
+    async def _on_store_id(self, writer: TableWriter, value: int, number: int) -> Rows:
+        assert writer.auto_position is not None
+        return await self._convert(writer, writer.auto_position, value, number)
+
+    async def _on_store_cascaded(self, parent: TableWriter, number: int, parent_row: Row, row: Row) -> Rows:
+        child, key = describe_table(parent, self.ctx).children[number]
+        error = foreign_keys.build_referenced_error(
+            parent.engine.catalog_of(self.ctx), self.ctx, parent.table, parent_row, child, key
+        )
+        return [cascaded_rows.store_values(parent.table, child, key, row, error)]
+
+    async def _on_replace_null(self, writer: TableWriter, position: int) -> Rows:
+        return [(writer.resolve_null(writer.columns[position], self.ctx, lenient=self._is_lenient),)]
+
+    async def _on_enforce_not_null(self, writer: TableWriter, row: Row) -> Rows:
+        return [writer.enforce_not_null(row, self.ctx, lenient=self._is_lenient)]
+
+    # -- counters -----------------------------------------------------------------------------------------------------
+
+    async def _on_advance_counter(self, writer: TableWriter, stored: int) -> None:
+        offset: int = self.ctx.variables.get("auto_increment_offset", 1)
+        writer.engine.auto_increment.bump(writer.table, stored + (offset - stored - 1) % self._id_step)
+
+    async def _on_generate_hidden_keys(self, writer: TableWriter, count: int) -> Rows:
+        return [(writer.engine.auto_increment.next_hidden_key(writer.table, count),)]
+
+    # -- violations ---------------------------------------------------------------------------------------------------
+
+    async def _on_check(self, writer: TableWriter, number: int, row: Row) -> None:
+        if writer is self.writer:
+            await writer.check(number, row, self.ctx, self.tx)
+        elif not self.ctx.origin_server_id:  # The source of a replicated change has already accepted the row.
+            await cascaded_rows.check(writer, number, row, self.ctx, self.tx)
+
+    async def _on_refuse_duplicate(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
+        raise writer.build_duplicate_error(writer.claimed[number], row)
+
+    async def _on_refuse_cascaded_duplicate(
+        self, parent: TableWriter, number: int, unique: int, parent_row: Row, row: Row
+    ) -> NoReturn:
+        child, _ = describe_table(parent, self.ctx).children[number]
+        raise cascaded_rows.build_duplicate_error(
+            parent.table, parent_row, child, parent.get_child(child.id, self.ctx).claimed[unique], row
+        )
+
+    async def _on_postpone_orphan(self, writer: TableWriter, number: int, row: Row) -> None:
+        table = writer.table
+        foreign_keys.postpone(self.ctx, table, table.foreign_keys[number], table, row, is_orphan=True)
+
+    async def _on_postpone_referenced(self, parent: TableWriter, number: int, row: Row) -> None:
+        child, key = describe_table(parent, self.ctx).children[number]
+        foreign_keys.postpone(self.ctx, child, key, parent.table, row, is_orphan=False)
+
+    async def _on_refuse_orphan(self, writer: TableWriter, number: int, row: Row) -> NoReturn:
+        key = writer.table.foreign_keys[number]
+        raise foreign_keys.build_orphan_error(writer.engine.catalog, self.ctx, writer.table, key, row)
+
+    async def _on_refuse_referenced(self, parent: TableWriter, number: int, is_too_deep: int, row: Row) -> NoReturn:
+        child, key = describe_table(parent, self.ctx).children[number]
+        catalog = parent.engine.catalog_of(self.ctx)
+        raise foreign_keys.build_referenced_error(
+            catalog, self.ctx, parent.table, row, child, key, is_too_deep=bool(is_too_deep)
+        )
+
+    async def _on_refuse_outside_view(self, _: TableWriter, number: int) -> NoReturn:
+        raise mysql_error(1369, self.plan.view_checks[number][0])

@@ -1,0 +1,311 @@
+"""Holds a table's defaults, generated columns and checks, for the row writer and for vectorized writes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, Column, Index, Table
+from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.catalog.values.converters import Converter, converter, render_key
+from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
+from aurora_mysql.core import _native
+from aurora_mysql.engine.keys import Key, make_normalizer
+from aurora_mysql.engine.rows.irregular_values import Irregular
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
+from aurora_mysql.redo.record import Row, is_same_row
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.functions.column_coercion import for_column
+from aurora_mysql.sql.lower.duckdb.parameters import statement_time, to_session_time
+from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.parse.trees import Node
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.triggers import TableTriggers
+from aurora_mysql.sql.statements.row_expressions.row_expression import PYTHON_ONLY, RowExpression
+from aurora_mysql.sql.statements.row_expressions.stored_expressions import (
+    parse_default_literal,
+    parse_stored_expression,
+)
+from aurora_mysql.sql.statements.row_writer.postgresql_columns import list_conditions
+from aurora_mysql.sql.type_rules.truth import is_true
+
+#: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
+IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
+
+
+def is_ignorable(error: MySQLError) -> bool:
+    """Return True if IGNORE downgrades `error` to a warning."""
+    return error.errno in IGNORABLE and not isinstance(error, ProgramError)
+
+
+def is_strict(ctx: SessionContext) -> bool:
+    return ctx.settings.strict
+
+
+class TableWriter:
+    """The rules for the rows of one table. Each plan has its own, which caches what depends on session settings."""
+
+    #: False for a writer whose values PostgreSQL has already validated.
+    checks_postgresql_types = True
+
+    def __init__(
+        self, table: Table, plan_ctx: PlanContext, *, fires_triggers: bool = True, builds_rows: bool = True
+    ) -> None:
+        """Without `builds_rows`, the writer only deletes, and compiles none of the table's expressions."""
+        self.table, self.engine, self._services = table, plan_ctx.engine, plan_ctx.services
+        self.triggers = TableTriggers(table, plan_ctx, is_enabled=fires_triggers)
+        #: The tables that the descriptions name, and the writers of those that cascades have reached, by id.
+        self.related: dict[int, Table] = {}
+        self._children: dict[int, TableWriter] = {}
+        #: The cache of `describe_table`.
+        self.descriptions: dict[tuple[SessionSettings, bool], Any] = {}
+        self.columns = tuple(c for c in table.columns if c.name != HIDDEN_KEY)
+        self.auto = table.auto_increment_column
+        self.auto_position = None if self.auto is None else table.position[self.auto.name.lower()]
+        self.unique = table.unique_indexes
+        #: The indexes whose values the row writer claims, in the order of their numbers.
+        self.claimed = (*self.unique, *(index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED))
+        self._positions = {
+            i.name: [table.position[c.lower()] for c in i.columns]
+            for i in (*table.indexes, *self.unique)
+            if i.declared_unique
+        }
+        #: Keyed by (settings, lenient).
+        self._converters: dict[tuple[SessionSettings, bool], list[Converter]] = {}
+        self._normalizers: dict[str, Callable[[Sequence[Value]], Key]] = {}
+        self._defaults: dict[str, Value] = {}
+        self._default_expressions: dict[str, RowExpression] = {}
+        #: CHECK constraints, and the CHECK OPTIONs (error 1369) of the views that the statement writes through.
+        self.checks: list[tuple[str, int, RowExpression]] = []
+        #: The partitioning expression, whose value error 1526 reports when no partition matches.
+        self.partition_value: RowExpression | None = None
+        self.generated: list[tuple[int, RowExpression]] = []
+        if builds_rows:
+            self._compile_expressions(plan_ctx)
+
+    def _compile_expressions(self, plan_ctx: PlanContext) -> None:
+        table = self.table
+
+        def compile_stored(text: str, column: Column | None = None) -> RowExpression:
+            node = parse_stored_expression(text)
+            return RowExpression(node if column is None else for_column(node, column, table), table, plan_ctx)
+
+        self.checks += [
+            (one.name, 3819, compile_stored(one.expression)) for one in table.checks_by_name if one.enforced
+        ]
+        if self.checks_postgresql_types:
+            conditions = list_conditions(table, plan_ctx.catalog)
+            self.checks += [(name, 3819, compile_stored(condition)) for name, condition in conditions]
+        if table.partitioning is not None and (rule := table.partitioning.row_condition()) is not None:
+            self.checks.append(("from column_list", 1526, compile_stored(rule)))
+            if "COLUMNS" not in table.partitioning.method:
+                self.partition_value = compile_stored(table.partitioning.expression)
+        self.generated += [
+            (at, compile_stored(c.generated, c)) for at, c in enumerate(self.columns) if c.generated is not None
+        ]
+        for column in self.columns:
+            if column.default is not None and column.default_is_expr:
+                self._default_expressions[column.name] = compile_stored(column.default, column)
+            elif column.default is not None:
+                self._defaults[column.name] = parse_default_literal(column)
+
+    def get_child(self, table_id: int, ctx: SessionContext) -> TableWriter:
+        """Return the writer of a table that a cascade has reached."""
+        if table_id not in self._children:
+            child = TableWriter(self.related[table_id], make_runtime_context(self._services, ctx), fires_triggers=False)
+            child.related, self._children[table_id] = self.related, child
+        return self._children[table_id]
+
+    def list_initial_values(self, settings: SessionSettings) -> list[tuple[Value, bool]]:
+        """Return the stored value that each column has before it is assigned, and whether that is its default."""
+        return [self._get_initial_value(column, settings) for column in self.columns]
+
+    def _get_initial_value(self, column: Column, settings: SessionSettings) -> tuple[Value, bool]:
+        if column.name in self._defaults and not column.auto_increment:
+            warnings: list[object] = []
+            convert = converter(column, strict=True, zone=settings.tzinfo, dates=ANY_DATE)
+            with suppress(MySQLError):  # each row that needs the default reports the error
+                value = convert(self._defaults[column.name], 1, lambda *warning: warnings.append(warning))
+                return value, not warnings and not isinstance(value, ZeroDate)
+        is_exact = column.default is None and not self.is_required(column)
+        has_value = column.auto_increment or not (column.nullable or column.type.name in GEOMETRY_TYPES)
+        return implicit_default(column) if has_value and column.generated is None else None, is_exact
+
+    def describe_default(self, column: Column, is_initial: bool, programs: list[_native.Program]) -> Data:
+        """Return the row writer's `DefaultValue`."""
+        if is_initial or self.is_required(column):
+            return "Initial" if is_initial else "Missing"
+        expression = self._default_expressions.get(column.name)
+        return {"Computed": PYTHON_ONLY if expression is None else expression.describe(programs)}
+
+    def get_converters(self, ctx: SessionContext, *, lenient: bool = False) -> list[Converter]:
+        key = (ctx.settings, lenient)
+        converters = self._converters.get(key)
+        if converters is None:
+            strict, tz = ctx.settings.strict and not lenient, ctx.settings.tzinfo
+            dates = ctx.settings.date_rules.with_callback(
+                partial(self.engine.irregular_values.add, self.table.id, Irregular.DATES)
+            )
+            converters = [
+                converter(column, strict=strict, zone=tz, table=self.table.name, dates=dates) for column in self.columns
+            ]
+            self._converters[key] = converters
+        return converters
+
+    async def compute_default(
+        self, column: Column, row: Row, ctx: SessionContext, tx: Transaction, lenient: bool
+    ) -> Value:
+        """Return the value of an omitted column.
+
+        Raises:
+            MySQLError: 1364 in strict mode when the column has no default.
+        """
+        expression = self._default_expressions.get(column.name)
+        if expression is not None:
+            return await expression.evaluate(row, (), ctx, tx)
+        if column.name in self._defaults:
+            return self._defaults[column.name]
+        if column.auto_increment:
+            return 0
+        if not self.is_required(column):
+            return column.type.values[0] if column.type.name == "enum" and not column.nullable else None
+        error = mysql_error(1364, column.name)
+        if ctx.settings.strict and not lenient:
+            raise error
+        ctx.warn("Warning", 1364, error.message)
+        return None if column.nullable else get_implicit_value(column)
+
+    def is_required(self, column: Column) -> bool:
+        """Return True if omitting `column` is an error in strict mode."""
+        has_default = column.name in self._defaults or column.name in self._default_expressions
+        is_automatic = column.auto_increment or column.generated is not None or column.type.name == "enum"
+        return not (has_default or is_automatic) and (column.default_dropped or not column.nullable)
+
+    def get_constant_default(self, column: Column) -> list[Value] | None:
+        """Return ``[value]`` if the column's default is a constant, otherwise None."""
+        if column.name in self._default_expressions:
+            return None
+        if column.name in self._defaults:
+            return [self._defaults[column.name]]
+        return [None] if column.nullable and not self.is_required(column) else None
+
+    def get_statement_default(self, column: Column, ctx: SessionContext) -> list[Value] | None:
+        """Return ``[value]`` if the default is constant per statement, like CURRENT_TIMESTAMP, otherwise None."""
+        expression = self._default_expressions.get(column.name)
+        if expression is None:
+            return self.get_constant_default(column)
+        if not expression.is_statement_constant or expression.constant is None:
+            return None
+        try:
+            return [expression.constant((), (), ctx)]
+        except RestartInDuckDB:
+            return None  # the row path reports the error
+
+    def build_duplicate_error(self, index: Index, row: Row) -> MySQLError:
+        return mysql_error(
+            1062,
+            render_key(index.truncate_to_prefixes(self.get_index_values(index, row))),
+            f"{self.table.name}.{index.name.rstrip()}",
+        )
+
+    def get_index_values(self, index: Index, row: Row) -> list[Value]:
+        return [row[p] for p in self._positions[index.name]]
+
+    def normalize(self, index: Index, values: Sequence[Value]) -> Key:
+        """Return the key under which stored values of a unique index are locked."""
+        if index.name not in self._normalizers:
+            self._normalizers[index.name] = make_normalizer(self.table, index.columns)
+        return self._normalizers[index.name](
+            values if index is self.table.key_index else index.truncate_to_prefixes(values)
+        )
+
+    async def check(self, number: int, row: Row, ctx: SessionContext, tx: Transaction) -> None:
+        """Raise 3819 if a CHECK is false (NULL passes), 1369 if a view excludes the row, 1526 if no partition fits."""
+        name, errno, expression = self.checks[number]
+        value = await expression.evaluate(row, (), ctx, tx)
+        if not is_true(value) and (value is not None or errno == 1369):
+            if errno == 1526 and self.partition_value is not None:
+                raise mysql_error(errno, await self.partition_value.evaluate(row, (), ctx, tx))
+            raise mysql_error(errno, *([name] if name else []))
+
+    def add_view_check(self, view: str, condition: Node, plan_ctx: PlanContext) -> None:
+        """Require every written row to satisfy `condition`, the CHECK OPTION of `view` ("database.name")."""
+        self.checks.append((view, 1369, RowExpression(condition.copy(), self.table, plan_ctx)))
+
+    def add_partition_check(self, condition: Node, plan_ctx: PlanContext) -> None:
+        """Require every written row to satisfy `condition`, which selects the partitions that the statement names."""
+        self.checks.append(("", 1748, RowExpression(condition, self.table, plan_ctx)))
+
+    def enforce_not_null(self, row: Sequence[Value], ctx: SessionContext, *, lenient: bool) -> Row:
+        """Apply :meth:`resolve_null` to each NULL in a NOT NULL column. Raises 1048."""
+        values: list[Value] | None = None
+        for position, column in enumerate(self.columns):
+            if row[position] is None and not column.nullable and column.generated is None:
+                values = list(row) if values is None else values
+                values[position] = self.resolve_null(column, ctx, lenient=lenient)
+        return tuple(row) if values is None else tuple(values)
+
+    def refuse_generated(self, column: Column) -> None:
+        """Raise 3105 if `column`, which is being assigned, is a generated column."""
+        if column.generated is not None:
+            raise build_generated_error(column, self.table)
+
+    @staticmethod
+    def resolve_null(column: Column, ctx: SessionContext, *, lenient: bool) -> Value:
+        """Return the value stored for NULL in `column`. Raises 1048 for a NOT NULL column, unless `lenient`."""
+        if column.nullable:
+            return None
+        if column.type.name == "timestamp" and not ctx.variables.get("explicit_defaults_for_timestamp", True):
+            return _current_time(column, ctx)
+        error = mysql_error(1048, column.name)
+        if not lenient:
+            raise error
+        if column.type.name in GEOMETRY_TYPES:
+            raise mysql_error(3673, column.name)
+        ctx.warn("Warning", 1048, error.message)
+        return get_implicit_value(column, for_null=True)
+
+    def apply_on_update(self, old: Row, new: Row, assigned: set[int], ctx: SessionContext) -> Row:
+        """Return `new` with its ON UPDATE CURRENT_TIMESTAMP columns set, if it differs from `old`."""
+        if is_same_row(old, new):
+            return new
+        row: list[Value] | None = None
+        for position, now in self.iter_on_update_values(assigned, ctx):
+            if row is None:
+                row = list(new)
+            row[position] = now
+        return new if row is None else tuple(row)
+
+    def iter_on_update_values(self, assigned: Collection[int], ctx: SessionContext) -> Iterator[tuple[int, Value]]:
+        """Yield (position, value) for each ON UPDATE CURRENT_TIMESTAMP column that is not in `assigned`."""
+        for position, column in enumerate(self.columns):
+            if column.on_update is not None and position not in assigned:
+                yield position, _current_time(column, ctx)
+
+
+def _current_time(column: Column, ctx: SessionContext) -> Value:
+    """Return the statement's start time as a DATETIME or TIMESTAMP column stores it."""
+    timestamp = statement_time(ctx)
+    now = timestamp.replace(tzinfo=None) if column.type.name == "timestamp" else to_session_time(timestamp, ctx)
+    unit = 10 ** (6 - (column.type.scale or 0))
+    return now.replace(microsecond=now.microsecond // unit * unit)
+
+
+def build_generated_error(column: Column, table: Table) -> MySQLError:
+    """Return error 3105 for a value assigned to a generated column."""
+    return mysql_error(3105, column.name, table.name)
+
+
+def get_implicit_value(column: Column, *, for_null: bool = False) -> Value:
+    """Return MySQL's implicit default for a NOT NULL column. Raises 1364 for geometries, which have none."""
+    if column.type.name in GEOMETRY_TYPES:
+        raise mysql_error(1364, column.name)
+    value: Value = replace_null(column) if for_null else implicit_default(column)
+    return value

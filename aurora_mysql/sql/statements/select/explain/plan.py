@@ -1,0 +1,289 @@
+"""EXPLAIN, which shows the plan of the executor that would run the statement now."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from time import perf_counter
+from typing import TYPE_CHECKING, Any
+
+import duckdb
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.bind.select import translate_for_explain
+from aurora_mysql.sql.bound_tree.tree import Query
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.plan.joins import AccessPlanner
+from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result_types import from_type
+from aurora_mysql.sql.run.row_runner import predict_duckdb_reason, try_run
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
+from aurora_mysql.sql.statements.select.explain.row_tree import describe_tree
+from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
+from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree, table_name, was_measured
+
+if TYPE_CHECKING:
+    from aurora_mysql.sql.context.services import InstanceServices
+
+_TEXT = ColumnType("varchar", 255, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
+_COLUMNS: list[tuple[str, ColumnType]] = [
+    ("id", ColumnType("bigint", unsigned=True)),
+    ("select_type", _TEXT),
+    ("table", _TEXT),
+    ("partitions", _TEXT),
+    ("type", _TEXT),
+    ("possible_keys", _TEXT),
+    ("key", _TEXT),
+    ("key_len", _TEXT),
+    ("ref", _TEXT),
+    ("rows", ColumnType("bigint", unsigned=True)),
+    ("filtered", ColumnType("double")),
+    ("Extra", _TEXT),
+]
+
+
+@dataclass
+class ExplainPlan:
+    """The plan of an EXPLAIN. `query` is the statement's query, if any. For a write, `title` is the top line of the
+    tree, and `mark_write` changes the query's steps."""
+
+    services: InstanceServices
+    query: tuple[SelectSql, Query, AccessPlanner] | None
+    form: str
+    analyze: bool
+    title: str = ""
+    mark_write: Callable[[list[Step]], None] | None = None
+    columns: list[ResultColumn] | None = None
+    writes: bool = False
+    is_ddl: bool = False
+    needs_transaction: bool = True
+    cacheable: bool = False
+
+    def __post_init__(self) -> None:
+        if self.form == "TRADITIONAL":
+            self.columns = [from_type(name, kind) for name, kind in _COLUMNS]
+        else:
+            self.columns = [from_type("EXPLAIN", ColumnType("longtext", charset="utf8mb4"))]
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None and self.columns is not None
+        try:
+            reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
+            if self.form == "TREE":
+                tree = await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
+                return ResultSet(self.columns, [("\n".join(part for part in (self.title, tree) if part) + "\n",)])
+            lines = [await self._row(step, tx) for step in self._list_steps(reason)]
+            if self.form == "TRADITIONAL":
+                return ResultSet(self.columns, lines)
+            plan = (
+                "" if self.query is None or reason is None else await self._duckdb_plan(self.query[0], ctx, tx, params)
+            )
+            return ResultSet(self.columns, [(json_document(lines, plan, self._names()),)])
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from error
+
+    def _list_steps(self, reason: DuckDbReason | None) -> list[Step]:
+        steps = []
+        if self.query is not None:
+            # Tools such as Percona's check the index before the searches that make the row store load the table.
+            uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE)
+            steps = StepLister(self.query[2], uses_indexes=uses_indexes).list_steps(self.query[1])
+            steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
+        if self.mark_write is not None:
+            self.mark_write(steps)
+        return steps
+
+    async def _describe_tree(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], *, uses_duckdb: bool
+    ) -> str:
+        if self.query is None:
+            return ""
+        (select, bound, planner), began_s = self.query, perf_counter()
+        if not uses_duckdb and not self.analyze:
+            return describe_tree(bound, planner, params)
+        if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params)) is not None:
+            actual = f"  (actual time={(perf_counter() - began_s) * 1000:.3f} rows={len(found.rows)} loops=1)"
+            first, separator, rest = describe_tree(bound, planner, params).partition("\n")
+            return first + actual + separator + rest
+        context = TreeContext(self._names(), [column.name for column in select.columns])
+        return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
+
+    async def _row(self, step: Step, tx: Transaction) -> tuple[Any, ...]:
+        rows: int | None = None
+        if step.access in ("const", "eq_ref", "fulltext"):
+            rows = 1
+        elif step.table is not None and not step.writes_only:
+            rows = await self._estimate_rows(step, step.table, tx)
+        return (
+            step.number, step.select_type, step.name, None, step.access, step.possible, step.key, step.key_length,
+            step.ref, rows, None if rows is None else 100.0, "; ".join(step.extras) or None,
+        )  # fmt: skip
+
+    async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
+        """Estimate the number of rows that the step's scan or index lookup returns."""
+        name = table.physical_name
+        result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table])
+        rows = int(result.rows[0][0])
+        if step.access in (None, "ALL", "index") or not rows:
+            return rows
+        if step.access != "ref":
+            return max(1, rows // 3)  # the customary selectivity estimate for a range
+        column = '"' + table.columns[step.first_position].name.replace('"', '""') + '"'
+        result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table])
+        distinct_count = dict(result.rows[0][0] or {}).get("approx_unique") if result.rows else None
+        return max(1, rows // int(distinct_count)) if distinct_count else rows
+
+    async def _duckdb_plan(
+        self, select: SelectSql, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+    ) -> str:
+        values = bind_sources(select.sources, ctx, tx, params)
+        relations = await load_system_tables(select.relations, ctx, self.services)
+
+        async def explained(option: str) -> str:
+            result = await run_query(
+                tx, f"EXPLAIN ({option}FORMAT JSON) {select.sql}", values, tables=select.tables, relations=relations
+            )
+            return str(result.rows[-1][-1])
+
+        plan = await explained("ANALYZE, " if self.analyze else "")
+        return plan if not self.analyze or was_measured(plan) else await explained("")
+
+    def _names(self) -> dict[str, str]:
+        """Return the user-visible table names, keyed by their DuckDB names."""
+        return {} if self.query is None else {table.storage_name: table.name for table in self.query[0].tables}
+
+
+def plan_explain(
+    ast: exp.Expression, plan_ctx: PlanContext, *, form: str = "TRADITIONAL", analyze: bool = False
+) -> Plan:
+    """Plan EXPLAIN for the query `ast`. If `ast` is an exp.Describe, its FORMAT applies.
+
+    `form` is TRADITIONAL, TREE or JSON. EXPLAIN ANALYZE runs the query and defaults to TREE.
+
+    Raises:
+        MySQLError: 1064 if `ast` is not a query, 1791 for an unknown format; or as for SELECT.
+    """
+    if isinstance(ast, exp.Describe):
+        style = ast.args.get("style")
+        analyze = analyze or str(style or "").upper() == "ANALYZE"
+        format_node = ast.args.get("format")
+        if format_node is not None:
+            form = str(format_node.name if isinstance(format_node, exp.Expression) else format_node)
+        ast = ast.this
+    form = form.upper()
+    if form not in ("TRADITIONAL", "TREE", "JSON"):
+        raise mysql_error(1791, form)
+    if not isinstance(ast, exp.Query):
+        raise mysql_error(1064, "EXPLAIN", 1)
+    ast = ast.transform(_without_assignment)
+    query = translate_for_explain(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None)
+    if analyze and query[0].stored_calls:
+        raise unsupported("EXPLAIN ANALYZE with stored functions")
+    return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
+
+
+def _without_assignment(node: exp.Expression) -> exp.Expression:
+    """Replace ``@n := value`` by its value, because EXPLAIN assigns nothing."""
+    return node.expression if isinstance(node, exp.PropertyEQ) else node
+
+
+def json_document(lines: Sequence[tuple[Any, ...]], plan: str, names: Mapping[str, str]) -> str:
+    """Return the FORMAT=JSON document: MySQL's structure, plus the plan of DuckDB, if it runs the query."""
+    tables = []
+    for line in lines:
+        number, kind, name, _, access, possible, key, length, ref, rows, filtered, extra = line
+        table: dict[str, Any] = {"table_name": name, "access_type": access}
+        if kind in ("INSERT", "REPLACE", "UPDATE", "DELETE"):
+            table = {kind.lower(): True, **table}
+        if possible is not None:
+            table["possible_keys"] = possible.split(",")
+        if key is not None:
+            table |= {"key": key, "key_length": length}
+        if ref is not None:
+            table["ref"] = ref.split(",")
+        if rows is not None:
+            table |= {"rows_examined_per_scan": rows, "filtered": f"{filtered:.2f}"}
+        if extra is not None:
+            table["message" if name is None else "extra"] = extra
+        tables.append((number, {k: v for k, v in table.items() if v is not None}))
+    block: dict[str, Any] = {"select_id": 1}
+    first = [table for number, table in tables if number == tables[0][0]]
+    if len(first) == 1:
+        block["table"] = first[0]
+    else:
+        block["nested_loop"] = [{"table": table} for table in first]
+    rest = [{"select_id": number, "table": table} for number, table in tables if number != tables[0][0]]
+    if rest:
+        block["subqueries"] = [{"query_block": inner} for inner in rest]
+    document: dict[str, Any] = {"query_block": block}
+    if plan:
+        document["execution_plan"] = _with_table_names(json.loads(plan), names)
+    return json.dumps(document, indent=2)
+
+
+def _with_table_names(plan: Any, names: Mapping[str, str]) -> Any:
+    if isinstance(plan, list):
+        return [_with_table_names(item, names) for item in plan]
+    if isinstance(plan, dict):
+        return {k: table_name(v, names) if k == "Table" else _with_table_names(v, names) for k, v in plan.items()}
+    return plan
+
+
+def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanContext, *, form: str) -> Plan:
+    """Plan EXPLAIN for an INSERT, REPLACE, UPDATE or DELETE that has already been planned, and thus validated.
+
+    Raises:
+        MySQLError: as for SELECT.
+    """
+    ast = ast.transform(_without_assignment)
+    target = ast.find(exp.Table)
+    assert target is not None, "a write has a target"
+    read = _source_query(ast)
+    is_insert = statement_type in ("INSERT", "REPLACE")
+    written = set() if is_insert else {node.name.lower() for node in _write_targets(ast)}
+    is_single = read is not None and not read.args.get("joins")
+    deletes_all = statement_type == "DELETE" and is_single and not any(map(ast.args.get, ("where", "limit", "order")))
+    name = target.name
+
+    def mark_write(steps: list[Step]) -> None:
+        if is_insert:
+            steps.insert(0, Step(1, statement_type, name, access="ALL", writes_only=True))
+            return
+        for step in steps:
+            if step.number == 1 and (is_single or str(step.name).lower() in written):
+                step.select_type = statement_type
+        if deletes_all:
+            steps[0].name, steps[0].access, steps[0].extras = None, None, ["Deleting all rows"]
+
+    title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
+    query = None if read is None else translate_for_explain(read, plan_ctx, takes_locks=True)
+    return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
+
+
+def _source_query(ast: exp.Expression) -> Any:
+    """Return the query for the rows that a write changes or inserts, or None."""
+    if isinstance(ast, exp.Insert):
+        source = ast.args.get("expression")
+        return source if isinstance(source, exp.Query) and not isinstance(source, exp.Values) else None
+    using = ast.args.get("using")
+    table: Any = (using[0] if using else ast.this).copy()
+    joins = table.args.pop("joins", None) or []
+    parts = {name: ast.args[name].copy() for name in ("where", "order", "limit") if ast.args.get(name)}
+    return exp.Select(expressions=[exp.Star()], from_=exp.From(this=table), joins=joins, **parts)
+
+
+def _write_targets(ast: exp.Expression) -> list[exp.Expression]:
+    if isinstance(ast, exp.Delete):
+        return list(ast.args.get("tables") or ([ast.this] if ast.args.get("using") else []))
+    columns = [item.this for item in ast.expressions if isinstance(item, exp.EQ)]
+    return [column.args["table"] for column in columns if column.args.get("table") is not None]

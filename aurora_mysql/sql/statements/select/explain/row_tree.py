@@ -1,0 +1,177 @@
+"""EXPLAIN FORMAT=TREE for a query that the row executor runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Recursion, Select, SetOperation
+from aurora_mysql.sql.parse.tokens.statement import to_literal
+from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
+from aurora_mysql.sql.plan.searches import Range
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.statements.select.explain.traditional import classify_search, find_wrapped, list_subqueries
+
+_READS = {
+    "ALL": "Table scan",
+    "index": "Index scan",
+    "range": "Index range scan",
+    "index_merge": "Index merge",
+    "fulltext": "Full-text index search",
+    "ref": "Index lookup",
+    "eq_ref": "Single-row index lookup",
+    "const": "Single-row index lookup",
+}
+_SIGNS = {"add": "+", "subtract": "-", "multiply": "*", "divide": "/", "modulo": "%", "like": "like"}
+_MAX_EXPRESSION_CHARS = 200
+
+
+def describe_tree(query: tree.Query, planner: AccessPlanner, params: Sequence[Value]) -> str:
+    return "\n".join(_TreeWriter(planner, params).describe(query))
+
+
+def _nest(title: str, lines: Iterable[str]) -> list[str]:
+    return [f"-> {title}", *(f"    {line}" for line in lines)]
+
+
+class _TreeWriter:
+    def __init__(self, planner: AccessPlanner, params: Sequence[Value]) -> None:
+        self._planner, self._params = planner, params
+        self._merged: dict[tree.Source, Select] = {}
+
+    def describe(self, query: tree.Query) -> list[str]:
+        if isinstance(query, Select):
+            return self._describe_block(query)
+        if isinstance(query, SetOperation):
+            title, branches = query.operator.capitalize() + ("" if query.is_distinct else " all"), query.branches
+        else:
+            assert isinstance(query, Recursion)
+            title, branches = "Repeat until convergence", (query.seed, *query.steps)
+        return _nest(title, [line for branch in branches for line in self.describe(branch)])
+
+    def _describe_block(self, select: Select) -> list[str]:
+        plan, groups = self._planner.plan(select), select.groups
+        self._merged.update(plan.merged)
+        if (extremes := self._planner.plan_extremes(select)) is not None:
+            lines = [line for extreme in extremes for line in self.describe(extreme.query)]
+        elif (wrapped := find_wrapped(select, plan)) is not None:
+            lines = self._filter(select.where, self.describe(wrapped))
+        else:
+            lines = self._describe_loops(plan.loops, plan)
+        if groups is not None:
+            keys = f" by {self._join(term.value for term in groups.keys)}" if groups.keys else ""
+            lines = _nest(f"{'Group aggregate' if keys else 'Aggregate'}: {self._join(groups.aggregates)}{keys}", lines)
+        lines = self._filter(select.having, lines)
+        if select.windows:
+            lines = _nest(f"Window aggregate: {self._join(select.windows)}", lines)
+        if select.order and (groups or select.windows or plan.count_sorted(select.order) < len(select.order)):
+            terms = (self._format(term.value) + " DESC" * term.descends for term in select.order)
+            lines = _nest(f"Sort: {', '.join(terms)}", lines)
+        if select.distinct:
+            lines = _nest("Remove duplicates", lines)
+        if select.limit is not None:
+            lines = _nest(f"Limit: {self._format(select.limit)} row(s)", lines)
+        for query in list_subqueries(plan, select):
+            kind = "dependent" if self._planner.dependencies.find(query) else "run only once"
+            lines += _nest(f"Subquery ({kind})", self.describe(query))
+        return lines
+
+    def _describe_loops(self, nest: Loops, plan: BlockPlan) -> list[str]:
+        lines: list[str] = []
+        for loop in nest.loops:
+            if loop.optional is not None:
+                joined = _nest("Nested loop left join", lines + self._describe_loops(loop.optional, plan))
+                lines = self._filter(loop.filters, joined)
+            else:
+                read = self._filter(loop.filters, self._describe_read(loop, plan))
+                lines = _nest("Nested loop inner join", lines + read) if lines else read
+        return self._filter(nest.filters, lines or ["-> Rows fetched before execution"])
+
+    def _describe_read(self, loop: Loop, plan: BlockPlan) -> list[str]:
+        source, search = loop.source, loop.search
+        assert source is not None
+        if search is None or (access := classify_search(search, plan)) == "ALL":
+            inner = (
+                _nest("Materialize", self.describe(loop.query or source.query))
+                if isinstance(source, DerivedSource)
+                else []
+            )
+            return _nest(f"Table scan on {source.alias}", inner)
+        names = [column.name for column in search.table.columns]
+        title = f"{_READS[access]} on {source.alias} using {', '.join(search.index_names)}"
+        if search.is_restricted and not search.inverted:
+            title += " " + " or ".join(f"({self._format_range(one, names)})" for one in search.ranges)
+        return [f"-> {title}{' (reverse)' * (search.backwards and not search.is_one_row)}"]
+
+    def _format_range(self, searched: Range, names: Sequence[str]) -> str:
+        parts = []
+        for one in searched.restrictions:
+            name, value = names[one.position], self._join(one.values) or "..."
+            sign = {"low": ">", "high": "<"}.get(one.role, "") + "=" * one.is_included
+            if one.role == "prefix":
+                parts.append(f"{name} like {self._format(one.values[0].operands[0])}")
+            else:
+                parts.append(f"{name} {sign} {value}" if one.is_one_value else f"{name} in ({value})")
+        return " and ".join(parts)
+
+    def _filter(self, conditions: Sequence[tree.Expr], lines: list[str]) -> list[str]:
+        return _nest(f"Filter: {' and '.join(map(self._format, conditions))}", lines) if conditions else lines
+
+    def _join(self, exprs: Iterable[tree.Expr], separator: str = ", ") -> str:
+        text = ""
+        for expr in exprs:
+            text += (separator if text else "") + self._format(expr)
+            if len(text) > _MAX_EXPRESSION_CHARS:
+                return f"{text[:_MAX_EXPRESSION_CHARS]}..."
+        return text
+
+    def _format(self, expr: tree.Expr) -> str:
+        """Return an expression without its conversions. Rare operations appear as calls."""
+        expr = resolve(expr, self._merged)
+        match expr:
+            case tree.Constant(value=value):
+                return to_literal(value)[2]
+            case tree.Parameter(index=index):
+                return to_literal(self._params[index])[2]
+            case tree.ColumnRef(source=tree.TableSource(alias=alias, table=table), position=position):
+                return f"{alias}.{table.columns[position].name}"
+            case tree.ColumnRef(source=source, position=position):
+                return f"{source.alias}.#{position + 1}".lstrip(".")
+            case tree.Cast(opcode={"arithmetic": "negate"}):
+                return f"-{self._join(expr.operands)}"
+            case tree.Cast() | tree.LocalTime() | tree.CollationKey() | tree.Let() | tree.InQuery() | tree.Indexable():
+                return self._format(expr.operands[-1])
+            case tree.Comparison(operator=operator):
+                return f"({self._join(expr.operands, f' {operator} ')})"
+            case tree.And() | tree.Or():
+                return f"({self._join(expr.operands, f' {type(expr).__name__.lower()} ')})"
+            case tree.InList(operands=(subject, *items)):
+                return f"({self._format(subject)} in ({self._join(items) or '...'}))"
+            case tree.Subquery():
+                return "exists(subquery)" if isinstance(expr, tree.Exists) else "(subquery)"
+            case tree.WindowCall(aggregate=tree.Aggregate() as aggregate):
+                return self._format(aggregate)
+        name = _name_operation(expr)
+        if name in _SIGNS:
+            return f"({self._join(expr.operands, f' {_SIGNS[name]} ')})"
+        return f"{name}({self._join(expr.operands)})"
+
+
+def _name_operation(expr: tree.Expr) -> str:
+    if isinstance(expr, tree.Aggregate) and expr.function == "first":
+        return "max" if expr.order[0].descends else "min"
+    if isinstance(expr, tree.Aggregate | tree.WindowCall):
+        return expr.function if isinstance(expr.function, str) else "group_concat"
+    if isinstance(expr, tree.Call):
+        (operation,) = expr.opcode.values()
+        return str(operation if isinstance(operation, str) else next(iter(operation)))
+    names = {
+        tree.PythonCall: "function",
+        tree.CurrentTime: "now",
+        tree.Random: "rand",
+        tree.RollupKey: "rollup",
+        tree.Relevance: "match",
+        tree.TextSearch: "against",
+    }
+    return names.get(type(expr), type(expr).__name__.lower())

@@ -1,0 +1,180 @@
+"""Reads locking clauses, and locks the rows that DuckDB finds for them at READ COMMITTED and with SKIP LOCKED."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Literal
+
+from sqlglot import exp
+
+from aurora_mysql.core.types import LockMode
+from aurora_mysql.engine.columnstore.snapshot import QueryResult
+from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
+from aurora_mysql.engine.transaction.locking import get_last_lsn, lock_keys
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.lower.rows.attempt import Found
+from aurora_mysql.sql.plan.locks import Lock, LockRules
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
+
+#: The meta key of a query that computes one of an INSERT's values. Such a query locks rows at READ COMMITTED too.
+IS_INSERT_VALUE = "insert_value"
+#: A locking read gives up after this many rounds of reading and locking a table that keeps changing.
+MAX_ROUNDS = 20
+#: The number of rows locked between chances to yield to the event loop.
+_BATCH_ROWS = 2_000
+
+
+@dataclass(frozen=True, slots=True)
+class LockClause:
+    """The locking clause of a query. `mode` is X or S; `of` has table aliases, or is empty for all tables."""
+
+    mode: LockMode
+    nowait: bool = False
+    skip_locked: bool = False
+    of: tuple[str, ...] = ()
+
+
+def lock_clause_of(ast: exp.Expression) -> LockClause | None:
+    """Return the statement's locking clause. If there are several, the first decides NOWAIT and SKIP LOCKED."""
+    locks = ast.args.get("locks") or []
+    if not locks:
+        return None
+    wait = locks[0].args.get("wait")
+    of = tuple(t.name for lock in locks for t in lock.args.get("expressions") or [])
+    update = any(lock.args.get("update") for lock in locks)
+    return LockClause("X" if update else "S", wait is True, wait is False, of)
+
+
+def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_all: bool) -> LockRules:
+    """Return the locks of a query. With `locks_all`, it shares what its locking clause doesn't name."""
+    implied = Lock("S", at_read_committed=IS_INSERT_VALUE in ast.meta) if locks_all else Lock()
+    if clause is None:
+        return LockRules(implied, implied)
+    on_conflict: Literal["Wait", "Fail", "Skip"] = "Skip" if clause.skip_locked else "Fail" if clause.nowait else "Wait"
+    named = Lock(clause.mode, on_conflict, at_read_committed=True, is_required=True)
+    return LockRules(implied if clause.of else named, implied, {alias.lower(): named for alias in clause.of})
+
+
+def rows_to_lock(ast: exp.Select, clause: LockClause, plan_ctx: PlanContext) -> RowsSql | None:
+    """Return a query for the keys of the rows that the SELECT reads, or None if it reads no base table."""
+    source = ast.args.get("from_")
+    if source is None:
+        return None
+    limit = ast.args.get("limit")
+    is_simple = not reads_all_rows(ast)
+    query = translate_rows_query(
+        source.copy(),
+        ast.args.get("where"),
+        ast.args.get("order") if is_simple and _orders_by_columns(ast) else None,
+        None if clause.skip_locked or not is_simple or not _orders_by_columns(ast) else limit,
+        [],
+        plan_ctx,
+        joins=ast.args.get("joins") or [],
+        targets=clause.of or None,
+        with_=ast.args.get("with_"),
+        keys_only=True,
+        offset=ast.args.get("offset"),
+    )
+    return query if query.targets else None
+
+
+def reads_all_rows(select: exp.Select) -> bool:
+    """Return whether a row of the result may depend on several rows of the join, or on a condition after WHERE."""
+    if any(select.args.get(part) for part in ("group", "distinct", "having")):
+        return True
+    order = select.args.get("order")
+    nodes = [*select.expressions, *([order] if order else [])]
+    return any(contains_aggregate(node) or contains_window(node) for node in nodes)
+
+
+def _orders_by_columns(ast: exp.Select) -> bool:
+    aliases = {e.alias.lower() for e in ast.expressions if isinstance(e, exp.Alias)}
+    order = ast.args.get("order")
+    return order is None or all(
+        isinstance(o.this, exp.Column) and o.this.name.lower() not in aliases for o in order.expressions
+    )
+
+
+async def lock_rows(
+    rows: RowsSql,
+    clause: LockClause,
+    ctx: SessionContext,
+    tx: Transaction,
+    params: Sequence[Value],
+    services: Any,
+    limit: int | None = None,
+) -> list[set[KeyValues]]:
+    """Lock the rows that `rows` finds, repeating until no new ones appear.
+
+    SKIP LOCKED locks at most `limit` rows, and returns the locked keys of each target.
+
+    Raises:
+        MySQLError: 1205, 1213, 3572, 1836.
+    """
+    locked: list[set[KeyValues]] = [set() for _ in rows.targets]
+    calls = StoredCallRunner(rows, ctx, tx, services)
+    for _ in range(MAX_ROUNDS):
+        seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]
+        result: Found | QueryResult | None = await try_run(rows.program, ctx, tx, params, latest=True)
+        if result is None:
+            relations = await load_system_tables(rows.relations, ctx, services)
+            find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
+            result = await calls.run_until_resolved(params, find)
+        candidates = await rows.in_key_order(result.rows)
+        if clause.skip_locked:
+            return await _lock_free_rows(rows, candidates, clause, tx, limit)
+        locked_more, time_slice = False, TimeSlice(ctx)
+        for target, held_keys in zip(rows.targets, locked, strict=True):
+            end = target.start + len(target.table.key_positions)
+            for start in range(0, len(candidates), _BATCH_ROWS):
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                keys = dict.fromkeys(row[target.start : end] for row in candidates[start : start + _BATCH_ROWS])
+                new_keys = [key for key in keys if key not in held_keys and None not in key]
+                if new_keys:
+                    await lock_keys(tx, target.table, new_keys, mode=clause.mode, nowait=clause.nowait)
+                    held_keys.update(new_keys)
+                    locked_more = True
+        is_complete = not locked_more or seen_lsns == [get_last_lsn(tx, table) for table in rows.tables]
+        for many in (result.rows, candidates, *(locked if is_complete else ())):
+            if isinstance(many, list | set):
+                await clear_in_slices(many)
+        if is_complete:
+            return locked  # no new rows, or no concurrent commit
+    raise mysql_error(1205)
+
+
+async def _lock_free_rows(
+    rows: RowsSql, result: Sequence[Row], clause: LockClause, tx: Transaction, limit: int | None
+) -> list[set[KeyValues]]:
+    """Lock rows in order for SKIP LOCKED, stopping once `limit` of them are locked."""
+    locked: list[set[KeyValues]] = [set() for _ in rows.targets]
+    count = 0
+    for row in result:
+        if limit is not None and count >= limit:
+            break
+        is_locked = True
+        for target, held_keys in zip(rows.targets, locked, strict=True):
+            key = row[target.start : target.start + len(target.table.key_positions)]
+            if None in key or key in held_keys:
+                continue
+            if await lock_keys(tx, target.table, [key], mode=clause.mode, skip_locked=True):
+                held_keys.add(key)
+            else:
+                is_locked = False
+                if target is rows.targets[0]:
+                    break  # its joined rows are not read
+        count += is_locked
+    return locked

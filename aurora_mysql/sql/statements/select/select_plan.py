@@ -1,0 +1,433 @@
+"""Executes a SELECT in DuckDB, locally or on a reader, returning rows or packets, buffered or streamed.
+
+A query with INTO or a named lock first tries its row program here.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import duckdb
+
+from aurora_mysql.engine.transaction.queries import (
+    STREAM_BATCH_ROWS,
+    QueryStream,
+    query_columns,
+    query_projected,
+    query_stream,
+    run_query,
+)
+from aurora_mysql.engine.transaction.read_view import begins_with_newest, sees_newest
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import StalePlanError
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import KeyValues
+from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.row_calls import sleep
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
+from aurora_mysql.sql.result import EncodedResult, EncodedRows, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.run.encoding.encoder import choose_encoder
+from aurora_mysql.sql.run.offload import can_offload, try_offload
+from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.run.session_calls import run_session_calls
+from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
+from aurora_mysql.sql.run.system_table_scan import load_system_tables
+from aurora_mysql.sql.statements.select.locking import LockClause, lock_rows
+from aurora_mysql.sql.statements.select.result_clauses import store_into
+from aurora_mysql.sql.statements.select.skip_locked import LockedKeys
+from aurora_mysql.util.closing_stream import ClosingStream
+
+if TYPE_CHECKING:
+    from aurora_mysql.sql.context.services import InstanceServices
+
+_Batch = TypeVar("_Batch", list[Any], EncodedRows)
+
+#: Vectorized wire encoding pays off from this number of rows on.
+ENCODING_THRESHOLD_ROWS = 10_000
+#: A join without ORDER BY that scans more combinations of rows is streamed in any order, instead of being sorted.
+MAX_SORTED_JOIN_ROWS = 500_000
+
+
+class _ConcurrentCommitError(StalePlanError):
+    """A commit has changed the tables since the read view was opened."""
+
+
+@dataclass
+class SelectPlan:
+    """The plan of a query that runs in DuckDB. See :class:`aurora_mysql.sql.context.plan.Plan`."""
+
+    services: InstanceServices
+    select: SelectSql
+    columns: list[ResultColumn] | None
+    lock: LockClause | None = None
+    #: The query for the keys of the rows to lock.
+    locked_rows: RowsSql | None = None
+    #: With SKIP LOCKED: the number of key columns appended to `select`.
+    hidden_keys: int = 0
+    #: With SKIP LOCKED, instead of hidden keys: the relations from which `select` reads the locked keys.
+    locked_keys: Sequence[LockedKeys] = ()
+    #: With SKIP LOCKED: the LIMIT counts table rows, so locking can stop there.
+    limits_locks: bool = True
+    #: Returns (offset, limit) if they are applied here instead of in DuckDB.
+    offset_limit: Callable[[Sequence[Value]], tuple[int, int | None]] | None = None
+    #: Returns the offset that DuckDB applies. FOUND_ROWS() counts the skipped rows too.
+    read_offset: Callable[[Sequence[Value]], int | None] | None = None
+    #: SQL_CALC_FOUND_ROWS was specified.
+    count_all: bool = False
+    into: list[str] = field(default_factory=list)
+    cacheable: bool = True
+    writes: bool = False
+    is_ddl: bool = False
+    needs_transaction: bool = True
+    #: Read the latest committed state instead of the read view, as a query with locks does.
+    latest: bool = False
+    #: If `select` is optimistic, the plan to fall back to.
+    exact: SelectPlan | None = None
+    #: An optimistic assumption has failed, so `exact` runs from now on.
+    needs_exact: bool = False
+    #: The statement is just ``SELECT SLEEP(n)``.
+    only_sleeps: bool = False
+    #: The last execution was slow.
+    was_slow: bool = False
+    #: The row count of the last execution, or None before the first.
+    last_rows: int | None = None
+    #: The cached SQL that encodes the rows, for the text and the binary protocol.
+    encoding_sql: tuple[dict[Hashable, str], dict[Hashable, str]] = field(default_factory=lambda: ({}, {}))
+
+    async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        """Run the query for a client that accepts wire-encoded rows, and encode them if there may be many."""
+        assert tx is not None
+        await self._drop_large_sort()
+        if self.exact is not None and await self._should_run_exact(tx):
+            return await self.exact.run_packed(ctx, tx, params)
+        select = self.select
+        needs_rows = self.offset_limit is not None or self.into
+        if needs_rows or select.sleep_s or select.calls or select.stored_calls:
+            return await self.run(ctx, tx, params)
+        lock = self._effective_lock(tx)
+        may_offload = not self.latest and self.was_slow and await can_offload(self.services, ctx, tx, select.tables)
+        if not (may_offload or await self._expects_many_rows(tx)):
+            return await self.run(ctx, tx, params)
+        try:
+            if lock is not None and self.locked_rows is not None:
+                await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services)
+            with self._track_slowness(tx):
+                result = await self._try_rows(ctx, tx, params) or await self._run_encoded(ctx, tx, params, may_offload)
+        except (duckdb.Error, StalePlanError) as error:
+            if self.exact is not None and self._was_too_optimistic(error):
+                return await self.exact.run_packed(ctx, tx, params)
+            if isinstance(error, _ConcurrentCommitError):
+                return await self.run(ctx, tx, params)
+            if isinstance(error, StalePlanError):
+                raise
+            raise map_duckdb_error(error) from error
+        return await self.run(ctx, tx, params) if result is None else result
+
+    async def _drop_large_sort(self) -> None:
+        """Stop sorting a join that has become too large for that, and for the row executor."""
+        if (sort := self.select.optional_sort) is None:
+            return
+        if math.prod([await self.services.engine.table_sizes.rows(one) for one in sort.scanned]) > MAX_SORTED_JOIN_ROWS:
+            self.select = replace(self.select, sql=self.select.sql.removesuffix(sort.clause), optional_sort=None)
+            self.encoding_sql = {}, {}
+
+    async def _expects_many_rows(self, tx: Transaction) -> bool:
+        """Return True if the last result, or else the table sizes, justify the setup cost of vectorized encoding."""
+        if self.last_rows is not None:
+            return self.last_rows >= ENCODING_THRESHOLD_ROWS
+        sizes = self.services.engine.table_sizes
+        for table in self.select.tables:
+            if await sizes.rows(table) >= ENCODING_THRESHOLD_ROWS:
+                return True
+        return tx.handle.rows_written >= ENCODING_THRESHOLD_ROWS
+
+    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
+        """Run the query for a caller that accepts columnar results. Return rows if the last result was small.
+
+        Table sizes are no guide here, because large results are often generated by joins of small tables or by
+        recursion.
+        """
+        await self._drop_large_sort()
+        if self.exact is not None:
+            return await self.exact.run_columns(ctx, tx, params)
+        select = self.select
+        needs_rows = self.offset_limit is not None or self.into or select.sleep_s or select.calls or select.stored_calls
+        if needs_rows or (self.last_rows is not None and self.last_rows < ENCODING_THRESHOLD_ROWS):
+            return await self.run(ctx, tx, params)
+        lock = self._effective_lock(tx)
+        if lock is not None and self.locked_rows is not None:
+            await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services)
+        if (found := await self._try_rows(ctx, tx, params)) is not None:
+            return found
+        try:
+            fetched = await query_columns(
+                tx,
+                select.sql,
+                bind_sources(select.sources, ctx, tx, params, later=True),
+                tables=select.tables,
+                latest=self.latest,
+                relations=await load_system_tables(select.relations, ctx, self.services, params),
+            )
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from error
+        if self._has_stale_assumptions():
+            raise StalePlanError("the plan's assumptions about table values no longer hold")
+        rows = fetched if isinstance(fetched, ColumnRows) else fetched.rows
+        self._record_rows(ctx, params, len(rows))
+        assert self.columns is not None
+        return rows if isinstance(rows, ColumnRows) else ResultSet(self.columns, rows)
+
+    async def _run_encoded(
+        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], may_offload: bool
+    ) -> Result | None:
+        """Run the query with vectorized encoding, on a reader if `may_offload`. Return None for an unsupported type."""
+        select, columns = self.select, self.columns
+        assert columns is not None
+        stream = None
+        if may_offload:
+            stream = await try_offload(select, columns, self.services, ctx, tx, params)
+        newest = stream is not None or self._avoids_view(tx)
+        if stream is None:
+            binary = ctx.wire_format == "binary"
+            encoder = choose_encoder(columns, binary=binary)
+            stream = await query_projected(
+                tx,
+                select.sql,
+                bind_sources(select.sources, ctx, tx, params, later=True),
+                tables=select.tables,
+                project=encoder.project,
+                finish=encoder.finish,
+                batch_rows=encoder.batch_rows,
+                latest=newest or self.latest,
+                relations=await load_system_tables(select.relations, ctx, self.services, params),
+                sql_cache=self.encoding_sql[binary],
+            )
+        if stream is None:
+            return None
+        stale = self._staleness_error(tx, newest)
+        if stale is not None:
+            async for _ in stream:
+                pass
+            raise stale
+        if stream.is_complete:
+            self._record_rows(ctx, params, 0 if stream.first is None else len(stream.first))
+            return ResultSet(columns, []) if stream.first is None else EncodedResult(columns, stream.first)
+        return EncodedResult(columns, ClosingStream(self._count_rows(ctx, params, aiter(stream)), stream.aclose))
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None
+        await self._drop_large_sort()
+        if self.exact is not None and await self._should_run_exact(tx):
+            return await self.exact.run(ctx, tx, params)
+        try:
+            if self.select.sleep_s and not await sleep(ctx, self.select.sleep_s, alone=self.only_sleeps):
+                return ResultSet(self.columns or [], [(1,)])
+            await run_session_calls(self.select, self.services, ctx, tx, params)
+            locking = self._effective_lock(tx)
+            with self._track_slowness(tx):
+                if locking is not None or self.offset_limit is not None or self.into:
+                    return await self._run_buffered(ctx, tx, params)
+                return await self._try_rows(ctx, tx, params) or await self._run_streaming(ctx, tx, params)
+        except (duckdb.Error, StalePlanError) as error:
+            if self.exact is not None and self._was_too_optimistic(error):
+                return await self.exact.run(ctx, tx, params)
+            if isinstance(error, StalePlanError):
+                raise
+            raise map_duckdb_error(error) from error
+
+    async def _try_rows(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> ResultSet | None:
+        """Run a query that needs no further locks in the row executor, if it has a program for that."""
+        found = await try_run(self.select.program, ctx, tx, params, latest=self.latest)
+        if found is None:
+            return None
+        self.last_rows, ctx.found_rows = len(found.rows), found.total
+        return ResultSet(self.columns or [], found.rows)
+
+    @contextmanager
+    def _track_slowness(self, tx: Transaction) -> Iterator[None]:
+        """Pass on to the transaction whether the last execution was slow, and record whether this one is."""
+        tx.expects_long, tx.took_long = self.was_slow, False
+        try:
+            yield
+        finally:
+            self.was_slow, tx.expects_long = tx.took_long, False
+
+    async def _should_run_exact(self, tx: Transaction) -> bool:
+        return self.needs_exact or (self._avoids_view(tx) and not await begins_with_newest(tx, self.select.tables))
+
+    def _avoids_view(self, tx: Transaction) -> bool:
+        """Return True if the query should read the latest state instead of the transaction's read view.
+
+        An overflow in an optimistic query would abort the DuckDB transaction that holds the view. Reading the latest
+        state avoids that, and is valid as long as the two are the same.
+        """
+        return self.exact is not None and self.select.narrowed and tx.keeps_view
+
+    def _was_too_optimistic(self, error: Exception) -> bool:
+        """Return True if the exact plan should run after `error`.
+
+        After an overflow or a change of letter case statistics the switch is permanent; after a concurrent commit it is
+        not. No row has been sent yet: sums are computed before the first row, and the rest is checked after the first
+        batch.
+        """
+        if isinstance(error, StalePlanError):
+            return self.needs_exact or isinstance(error, _ConcurrentCommitError)
+        if self.select.narrowed and isinstance(error, duckdb.OutOfRangeException | duckdb.ConversionException):
+            self.needs_exact = True
+            return True
+        return False
+
+    def _effective_lock(self, tx: Transaction) -> LockClause | None:
+        """Return the lock clause if the rows that DuckDB finds need locks. Otherwise their ranges have them already."""
+        return self.lock if self.lock is not None and (self.lock.skip_locked or not tx.locks_ranges) else None
+
+    async def _run_streaming(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
+        select, columns = self.select, self.columns
+        assert columns is not None
+        relations = await load_system_tables(select.relations, ctx, self.services, params)
+        newest = self._avoids_view(tx)
+        start = partial(
+            query_stream, tx, select.sql, tables=select.tables, latest=self.latest or newest, relations=relations
+        )
+        calls = StoredCallRunner(select, ctx, tx, self.services)
+        if select.stored_calls:
+            small_result = await calls.run_until_resolved(params, lambda values: _fetch_if_small(start, values))
+            if small_result is not None:
+                if (stale := self._staleness_error(tx, newest)) is not None:
+                    raise stale
+                self._record_rows(ctx, params, len(small_result))
+                return ResultSet(columns, small_result)
+        stream = await start(calls.bind(params))
+        batches = aiter(stream)
+        first = await anext(batches, None)
+        if (stale := self._staleness_error(tx, newest)) is not None:
+            await stream.aclose()
+            raise stale
+        if first is None or len(first) < STREAM_BATCH_ROWS:
+            rows: Any = first or []
+            self._record_rows(ctx, params, len(rows))
+            return ResultSet(columns, rows)
+        return ResultSet(columns, ClosingStream(self._count_rows(ctx, params, batches, first, calls), stream.aclose))
+
+    def _record_rows(self, ctx: SessionContext, params: Sequence[Value], count: int) -> None:
+        skipped = self.read_offset(params) if count and self.read_offset is not None else None
+        self.last_rows, ctx.found_rows = count, count + (skipped or 0)
+
+    async def _count_rows(
+        self,
+        ctx: SessionContext,
+        params: Sequence[Value],
+        batches: AsyncIterator[_Batch],
+        first: _Batch | None = None,
+        calls: StoredCallRunner | None = None,
+    ) -> AsyncIterator[_Batch]:
+        """Yield `first` and then `batches`, and record the row count for FOUND_ROWS() and the next execution.
+
+        `calls` keeps the results of stored functions alive while the query runs.
+        """
+        total = 0
+        try:
+            if first is not None:
+                total = len(first)
+                yield first
+            async for batch in batches:
+                total += len(batch)
+                yield batch
+        except duckdb.Error as error:
+            raise map_duckdb_error(error) from error
+        finally:
+            self._record_rows(ctx, params, total)
+            del calls
+
+    def _staleness_error(self, tx: Transaction, newest: bool) -> StalePlanError | None:
+        """Return an error if the fetched rows are invalid. `newest` means that they were read outside the read view."""
+        if self._has_stale_assumptions():
+            return StalePlanError("the plan's assumptions about table values no longer hold")
+        if newest and tx.keeps_view and not sees_newest(tx, self.select.tables):
+            return _ConcurrentCommitError("the tables changed after the read view was opened")
+        return None
+
+    def _has_stale_assumptions(self) -> bool:
+        """Return True if the plan's assumptions about letter case or irregular values no longer hold.
+
+        The caller checks this after it has fetched rows, and must then plan the query again.
+        """
+        if self.select.assumed and not self.services.engine.case_stats.are_valid(self.select.assumed):
+            self.needs_exact = True
+            self.services.engine.case_stats.generation += 1
+            return True
+        return self.services.engine.irregular_values.for_tables(self.select.tables) != self.select.irregular
+
+    async def _run_buffered(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
+        columns = self.columns
+        assert columns is not None
+        locked = None
+        lock = self._effective_lock(tx)
+        if lock is not None and self.locked_rows is not None:
+            limit = None
+            if lock.skip_locked and self.offset_limit is not None and self.limits_locks:
+                offset, count = self.offset_limit(params)
+                limit = None if count is None else offset + count
+            locked = await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
+            for relation, keys in zip(self.locked_keys, locked, strict=False):
+                relation.keys = keys
+        rows = await self._read_all(ctx, tx, params)
+        if self.hidden_keys:
+            assert self.locked_rows is not None and locked is not None
+            rows = self._only_locked(rows, len(columns), locked)
+        return self.finish(rows, ctx, params)
+
+    def finish(self, rows: list[Any], ctx: SessionContext, params: Sequence[Value]) -> Result:
+        """Apply the clauses that follow the query: a LIMIT that is not a part of it, and INTO."""
+        columns, total = self.columns or [], len(rows)
+        self.last_rows = total
+        if self.offset_limit is not None:
+            offset, count = self.offset_limit(params)
+            rows = rows[offset:] if count is None else rows[offset : offset + count]
+        ctx.found_rows = total if self.count_all else len(rows)
+        return store_into(self.into, rows, columns, ctx) if self.into else ResultSet(columns, rows)
+
+    async def _read_all(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[Any]:
+        select, latest = self.select, self.latest
+        if (found := await try_run(select.program, ctx, tx, params, latest=latest)) is not None:
+            return found.rows
+        relations = await load_system_tables(select.relations, ctx, self.services, params)
+        find = partial(run_query, tx, select.sql, tables=select.tables, latest=latest, relations=relations)
+        fetched = await StoredCallRunner(select, ctx, tx, self.services).run_until_resolved(params, find)
+        if self._has_stale_assumptions():
+            raise StalePlanError("the plan's assumptions about table values no longer hold")
+        return fetched.rows
+
+    def _only_locked(self, rows: list[Any], width: int, locked: list[set[KeyValues]]) -> list[Any]:
+        """For SKIP LOCKED, keep the rows whose hidden key columns are all locked by this transaction."""
+        assert self.locked_rows is not None
+        locked_rows = []
+        for row in rows:
+            at, is_locked = width, True
+            for target, held_keys in zip(self.locked_rows.targets, locked, strict=True):
+                size = len(target.table.key_positions)
+                key = row[at : at + size]
+                at += size
+                is_locked = is_locked and (None in key or key in held_keys)
+            if is_locked:
+                locked_rows.append(row[:width])
+        return locked_rows
+
+
+async def _fetch_if_small(
+    start: Callable[[list[Value]], Awaitable[QueryStream]], values: list[Value]
+) -> list[tuple[Any, ...]] | None:
+    """Run a query to completion. Return its rows, or None if they fill a batch or more."""
+    stream = await start(values)
+    fetched: list[tuple[Any, ...]] | None = []
+    async for batch in stream:
+        fetched = None if fetched is None or fetched or len(batch) == STREAM_BATCH_ROWS else batch
+    return fetched

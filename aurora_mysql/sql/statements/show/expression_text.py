@@ -1,0 +1,435 @@
+"""Format expressions as MySQL 8.0 prints them in views: ``UCASE(a) = 'X'`` becomes ``(upper(`a`) = 'X')``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Protocol
+
+from sqlglot import exp
+
+from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
+from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
+from aurora_mysql.sql.type_rules import types
+
+
+class Unprintable(Exception):
+    """Raised for an unsupported node. The caller then shows the original SQL text."""
+
+
+_OPERATORS: dict[type[exp.Expression], str] = {
+    exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.IntDiv: "DIV", exp.Xor: "xor",
+    exp.EQ: "=", exp.NEQ: "<>", exp.GT: ">", exp.GTE: ">=", exp.LT: "<", exp.LTE: "<=", exp.NullSafeEQ: "<=>",
+    exp.BitwiseAnd: "&", exp.BitwiseOr: "|", exp.BitwiseXor: "^", exp.BitwiseLeftShift: "<<",
+    exp.BitwiseRightShift: ">>",
+}  # fmt: skip
+_OPPOSITES: dict[type[exp.Expression], str] = {
+    exp.EQ: "<>", exp.NEQ: "=", exp.GT: "<=", exp.GTE: "<", exp.LT: ">=", exp.LTE: ">",
+}  # fmt: skip
+_CONDITIONS = (
+    exp.Predicate,
+    exp.Connector,
+    exp.Xor,
+    exp.Not,
+    exp.Boolean,
+    exp.Escape,
+    exp.RegexpLike,
+    exp.MatchAgainst,
+)
+_CAST_TYPES = {
+    "BIGINT": "signed", "INT": "signed", "UBIGINT": "unsigned", "UINT": "unsigned", "DECIMAL": "decimal",
+    "DATE": "date", "DATETIME": "datetime", "TIMESTAMP": "datetime", "TIME": "time", "JSON": "json", "DOUBLE": "double",
+    "FLOAT": "float", "YEAR": "year",
+}  # fmt: skip
+_ESCAPES = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\n": "\\n", "\r": "\\r", "\x1a": "\\Z"})
+
+
+class Printer(Protocol):
+    """Resolves the column names in an expression and formats its subqueries."""
+
+    names: ResolvedNames
+    #: The character set that precedes each string literal, such as _utf8mb4, or ''.
+    introducer: str
+
+    def qualified_column(self, column: RelationColumn) -> str: ...
+    def query(self, node: exp.Expression) -> str: ...
+    def order(self, order: exp.Expression) -> str: ...
+    def expr(self, node: Any) -> str: ...
+    def list(self, nodes: Sequence[exp.Expression]) -> str: ...
+
+
+def print_expression(p: Printer, node: Any) -> str:
+    """Format a node. Raises :class:`Unprintable` if its type is unsupported."""
+    printer = _PRINTERS.get(type(node))
+    if printer is not None:
+        return printer(p, node)
+    word = _OPERATORS.get(type(node))
+    if word == "xor":
+        return f"({_condition(p, node.this)} xor {_condition(p, node.expression)})"
+    if word is None:
+        raise Unprintable
+    return f"({p.expr(node.this)} {word} {p.expr(node.expression)})"
+
+
+def _escape_string(value: str) -> str:
+    return value.translate(_ESCAPES)
+
+
+def _column(p: Printer, node: exp.Column) -> str:
+    owner = p.names.columns.get(id(node))
+    if owner is not None:
+        return p.qualified_column(owner)
+    if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
+        return f"{printed_name(node.name.lower())}()"
+    return backtick(node.name)
+
+
+def _literal(p: Printer, node: exp.Literal) -> str:
+    return _quote(p, str(node.this)) if node.is_string else str(node.this)
+
+
+def _quote(p: Printer, text: str) -> str:
+    """Format a string with its character set, unless it has escapes: MariaDB could not load a dump with both."""
+    escaped = _escape_string(text)
+    return f"{p.introducer if escaped == text else ''}'{escaped}'"
+
+
+def _bare(p: Printer, node: exp.Expression) -> str:
+    """Format a node, without the character set if it is a string literal."""
+    return f"'{_escape_string(str(node.this))}'" if node.is_string else p.expr(node)
+
+
+def _introduced(p: Printer, node: exp.Introducer) -> str:
+    """Format a literal with its character set. Without a space, ``_binary 0x41`` would be read as a name."""
+    return f"{str(node.this).lower()}{'' if node.expression.is_string else ' '}{_bare(p, node.expression)}"
+
+
+def _is_condition(node: exp.Expression) -> bool:
+    function = find_function(node)
+    return isinstance(node, _CONDITIONS) or (function is not None and function.returns is types.BOOL)
+
+
+def _condition(p: Printer, node: exp.Expression) -> str:
+    """Format the operand of a logical operator. MySQL turns any other value into a comparison with 0."""
+    return p.expr(node) if _is_condition(_unwrap(node)) else f"(0 <> {p.expr(node)})"
+
+
+def _unwrap(node: exp.Expression) -> exp.Expression:
+    while isinstance(node, exp.Paren):
+        node = node.this
+    return node
+
+
+def _connector(word: str) -> Callable[[Printer, exp.Expression], str]:
+    def print_node(p: Printer, node: exp.Expression) -> str:
+        return "(" + f" {word} ".join(_condition(p, n) for n in _flatten(node, type(node))) + ")"
+
+    return print_node
+
+
+def _flatten(node: exp.Expression, kind: type[exp.Expression]) -> Iterator[exp.Expression]:
+    for side in (node.this, node.expression):
+        unwrapped = _unwrap(side)
+        if isinstance(unwrapped, kind):
+            yield from _flatten(unwrapped, kind)
+        else:
+            yield side
+
+
+def _not(p: Printer, node: exp.Not) -> str:
+    return _negation(p, node.this)
+
+
+def _negation(p: Printer, node: exp.Expression) -> str:
+    """Format ``NOT node``, which MySQL rewrites without the NOT where it can."""
+    inner = _unwrap(node)
+    if not _is_condition(inner):
+        return f"(0 = {p.expr(inner)})"
+    if isinstance(inner, exp.Not):
+        return _condition(p, inner.this)
+    if isinstance(inner, exp.And | exp.Or):
+        word = " or " if isinstance(inner, exp.And) else " and "
+        return "(" + word.join(_negation(p, operand) for operand in _flatten(inner, type(inner))) + ")"
+    if type(inner) in _OPPOSITES:
+        return f"({p.expr(inner.this)} {_OPPOSITES[type(inner)]} {p.expr(inner.expression)})"
+    if isinstance(inner, exp.Is):
+        return f"({p.expr(inner.this)} is not {_truth(inner.expression)})"
+    if isinstance(inner, exp.In) and inner.args.get("query") is None:
+        return _in_list(p, inner, "<>", "not in")
+    if isinstance(inner, exp.Between):
+        return _between(p, inner, "not between")
+    return f"(not({p.expr(inner)}))"
+
+
+def _truth(node: exp.Expression) -> str:
+    if isinstance(node, exp.Null):
+        return "null"
+    if isinstance(node, exp.Boolean):
+        return "true" if node.this else "false"
+    raise Unprintable
+
+
+def _between(p: Printer, node: exp.Between, word: str = "between") -> str:
+    return f"({p.expr(node.this)} {word} {p.expr(node.args['low'])} and {p.expr(node.args['high'])})"
+
+
+def _in(p: Printer, node: exp.In) -> str:
+    query = node.args.get("query")
+    if query is not None:
+        return f"{p.expr(node.this)} in {p.expr(query)}"
+    return _in_list(p, node, "=", "in")
+
+
+def _in_list(p: Printer, node: exp.In, comparison: str, list_operator: str) -> str:
+    """Format an IN list. MySQL prints a list with one value as a comparison."""
+    values = node.expressions
+    if len(values) == 1:
+        return f"({p.expr(node.this)} {comparison} {p.expr(values[0])})"
+    return f"({p.expr(node.this)} {list_operator} ({p.list(values)}))"
+
+
+def _like(p: Printer, node: exp.Like, escape: str = "") -> str:
+    text = f"({p.expr(node.this)} like {p.expr(node.expression)}{escape})"
+    return f"(not({text}))" if node.args.get("negate") else text
+
+
+def _escape(p: Printer, node: exp.Escape) -> str:
+    if not isinstance(node.this, exp.Like):
+        raise Unprintable
+    return _like(p, node.this, f" escape {p.expr(node.expression)}")
+
+
+def _negative(p: Printer, node: exp.Neg) -> str:
+    return f"-({p.expr(node.this)})"
+
+
+def _cast(p: Printer, node: exp.Cast) -> str:
+    inner = p.expr(node.this)
+    to = node.args["to"]
+    kind = str(to.this.value if hasattr(to.this, "value") else to.this)
+    sizes = ",".join(p.expr(x.this) for x in to.expressions)
+    size = f"({sizes})" if sizes else ""
+    if node.meta.get("typed_literal"):
+        return f"{'TIMESTAMP' if kind == 'TIMESTAMPTZ' else kind}{_bare(p, node.this)}"
+    if kind == "CHARACTER_SET":
+        charset = str(to.args["kind"].this).lower()
+        # This argument is the only difference between CAST AS CHAR CHARACTER SET and CONVERT ... USING.
+        cast = "nested" in to.args
+        return f"cast({inner} as char{size} charset {charset})" if cast else f"convert({inner} using {charset})"
+    if kind in ("CHAR", "VARCHAR", "NCHAR"):
+        return f"cast({inner} as char{size} charset utf8mb4)"
+    if kind == "BINARY":
+        return f"cast({inner} as char{size} charset binary)"
+    name = str(to.args["kind"]).lower() if kind == "USER-DEFINED" else _CAST_TYPES.get(kind)
+    if name is None:
+        raise Unprintable
+    if name == "decimal" and "," not in size:
+        size = f"({sizes or 10},0)"
+    return f"cast({inner} as {name}{size})"
+
+
+def _case(p: Printer, node: exp.Case) -> str:
+    text = "(case"
+    if node.this is not None:
+        text += f" {p.expr(node.this)}"
+    for branch in node.args.get("ifs") or []:
+        text += f" when {p.expr(branch.this)} then {p.expr(branch.args['true'])}"
+    default = node.args.get("default")
+    return text + (f" else {p.expr(default)}" if default is not None else "") + " end)"
+
+
+def _if(p: Printer, node: exp.If) -> str:
+    return f"if({p.expr(node.this)},{p.expr(node.args['true'])},{p.expr(node.args['false'])})"
+
+
+def _interval(p: Printer, node: exp.Interval) -> str:
+    amount, unit = node.this, node.args.get("unit")
+    if unit is None:
+        raise Unprintable
+    # The parser stores the amount as a string, even if it was written as a number.
+    is_integer = isinstance(amount, exp.Literal) and amount.this.lstrip("-").isdigit()
+    return f"interval {amount.this if is_integer else p.expr(amount)} {str(unit.name).lower()}"
+
+
+def _call(p: Printer, node: exp.Anonymous) -> str:
+    name = node.name.lower()
+    arguments = node.expressions
+    if name in ("date_add", "adddate", "date_sub", "subdate") and len(arguments) == 2:
+        sign = "+" if name in ("date_add", "adddate") else "-"
+        step = arguments[1]
+        text = p.expr(step) if isinstance(step, exp.Interval) else f"interval {p.expr(step)} day"
+        return f"({p.expr(arguments[0])} {sign} {text})"
+    if name in ("json_value", WITH_CLAUSES) and len(arguments) in (2, 5):
+        return _json_value(p, *arguments)
+    if name == "date" and len(arguments) == 1:
+        return f"cast({p.expr(arguments[0])} as date)"
+    if name == "mod" and len(arguments) == 2:
+        return f"({p.expr(arguments[0])} % {p.expr(arguments[1])})"
+    if name in ("timestampdiff", "timestampadd") and len(arguments) == 3:
+        unit, first, second = arguments[0].name.upper(), p.expr(arguments[1]), p.expr(arguments[2])
+        if name == "timestampadd":
+            return f"({second} + interval {first} {unit.lower()})"
+        return f"timestampdiff({unit},{first},{second})"
+    if name == "isnull" and len(arguments) == 1:
+        return f"({p.expr(arguments[0])} is null)"
+    name = printed_name(name) if is_builtin(name) else backtick(node.name)
+    return f"{name}({p.list(arguments)})"
+
+
+def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *clauses: exp.Expression) -> str:
+    # MySQL also prints the default type, char(512). A dump with that clause would not load into MariaDB.
+    text = f"json_value({p.expr(document)}, {p.expr(path)}"
+    if clauses and isinstance(clauses[0], exp.Cast):
+        cast = p.expr(clauses[0]).removeprefix("cast(NULL as ").removesuffix(")")
+        returning = cast.removesuffix(" charset utf8mb4").replace(",", ", ").replace(" charset ", " character set ")
+        text += f" returning {returning}"
+    for action, event in zip(clauses[1:], ("empty", "error"), strict=False):
+        if isinstance(action, exp.Var):
+            text += f" error on {event}"
+        elif not isinstance(action, exp.Null):
+            # A default must be a literal, so a negative number has no parentheses.
+            default = f"-{p.expr(action.this)}" if isinstance(action, exp.Neg) else p.expr(action)
+            text += f" default {default} on {event}"
+        elif WRITTEN in action.meta:
+            text += f" null on {event}"
+    return text + ")"
+
+
+def _count(p: Printer, node: exp.Count) -> str:
+    inner = node.this
+    return f"count({'0' if isinstance(inner, exp.Star) else p.expr(inner)})"
+
+
+def _distinct(p: Printer, node: exp.Distinct) -> str:
+    return f"distinct {p.list(node.expressions)}"
+
+
+def _group_concat(p: Printer, node: exp.GroupConcat) -> str:
+    inner, order = node.this, ""
+    if isinstance(inner, exp.Order):
+        parts = [
+            f"{p.expr(o.this)} {'DESC' if o.args.get('desc') else 'ASC'}" if isinstance(o, exp.Ordered) else p.expr(o)
+            for o in inner.expressions
+        ]
+        order, inner = f" order by {','.join(parts)}", inner.this
+    separator = node.args.get("separator")
+    divider = "','" if separator is None else p.expr(separator)
+    return f"group_concat({p.expr(inner)}{order} separator {divider})"
+
+
+def _window(p: Printer, node: exp.Window) -> str:
+    if node.args.get("alias") is not None:
+        raise Unprintable
+    text = ""
+    partition = node.args.get("partition_by") or []
+    if partition:
+        text += f"PARTITION BY {p.list(partition)} "
+    order = node.args.get("order")
+    if order is not None:
+        text += f"ORDER BY {p.order(order)} "
+    spec = node.args.get("spec")
+    if spec is not None:
+        text += f"{str(spec.args['kind']).upper()} "
+        bounds = [_bound(p, spec, "start"), _bound(p, spec, "end")]
+        text += f"BETWEEN {bounds[0]} AND {bounds[1]}" if bounds[1] else bounds[0]
+    inner = node.this
+    call = f"{inner.name.lower()}({p.list(inner.expressions)})" if isinstance(inner, exp.Anonymous) else p.expr(inner)
+    return f"{call} OVER ({text})"
+
+
+def _bound(p: Printer, spec: exp.Expression, side: str) -> str:
+    value = spec.args.get(side)
+    if value is None:
+        return ""
+    text = p.expr(value) if isinstance(value, exp.Expression) else str(value).upper()
+    return f"{text} {str(spec.args.get(f'{side}_side') or '').upper()}".strip()
+
+
+def _substring(p: Printer, node: exp.Substring) -> str:
+    return f"substr({p.list([n for n in (node.this, node.args.get('start'), node.args.get('length')) if n])})"
+
+
+def _trim(p: Printer, node: exp.Trim) -> str:
+    inner, removed = p.expr(node.this), node.expression
+    position = str(node.args.get("position") or "").lower()
+    if not position and not removed:
+        return f"trim({inner})"
+    trim_spec = f"{position or 'both'} {p.expr(removed)}" if removed else position
+    return f"trim({trim_spec} from {inner})"
+
+
+def _extract(p: Printer, node: exp.Extract) -> str:
+    return f"extract({str(node.name).lower()} from {p.expr(node.expression)})"
+
+
+def _chr(p: Printer, node: exp.Chr) -> str:
+    charset = node.args.get("charset")
+    return f"char({p.list(node.expressions)}{'' if charset is None else f' using {charset.name}'})"
+
+
+def _adjacent_strings(p: Printer, node: exp.Concat) -> str:
+    if not all(isinstance(n, exp.Literal) and n.is_string for n in node.expressions):
+        raise Unprintable
+    return _quote(p, "".join(str(n.this) for n in node.expressions))
+
+
+def _match(p: Printer, node: exp.MatchAgainst) -> str:
+    modifier = f" {str(node.args['modifier']).lower()}" if node.args.get("modifier") else ""
+    return f"(match {p.list(node.expressions)} against ({p.expr(node.this)}{modifier}))"
+
+
+def _qualified_call(p: Printer, node: exp.Dot) -> str:
+    call = node.expression
+    if not isinstance(call, exp.Anonymous):
+        raise Unprintable
+    return f"{backtick(node.this.name)}.{backtick(call.name)}({p.list(call.expressions)})"
+
+
+_PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
+    exp.Paren: lambda p, n: p.expr(n.this),
+    exp.Alias: lambda p, n: p.expr(n.this),
+    exp.Column: _column,
+    exp.Literal: _literal,
+    exp.Null: lambda p, n: "NULL",
+    exp.Boolean: lambda p, n: "true" if n.this else "false",
+    exp.HexString: lambda p, n: f"0x{n.this}" if n.this else "X''",
+    exp.BitString: lambda p, n: f"0b{n.this}" if n.this else "b''",
+    exp.Introducer: _introduced,
+    exp.And: _connector("and"),
+    exp.Or: _connector("or"),
+    exp.Not: _not,
+    exp.Is: lambda p, n: f"({p.expr(n.this)} is {_truth(n.expression)})",
+    exp.Between: _between,
+    exp.In: _in,
+    exp.Like: _like,
+    exp.Escape: _escape,
+    exp.RegexpLike: lambda p, n: f"regexp_like({p.expr(n.this)},{p.expr(n.expression)})",
+    exp.Neg: _negative,
+    exp.BitwiseNot: lambda p, n: f"~({p.expr(n.this)})",
+    exp.Cast: _cast,
+    exp.Collate: lambda p, n: f"({p.expr(n.this)} collate {n.expression.name})",
+    exp.Case: _case,
+    exp.If: _if,
+    exp.Interval: _interval,
+    exp.Anonymous: _call,
+    exp.Count: _count,
+    exp.Distinct: _distinct,
+    exp.GroupConcat: _group_concat,
+    exp.Window: _window,
+    exp.Substring: _substring,
+    exp.Trim: _trim,
+    exp.Extract: _extract,
+    exp.StrPosition: lambda p, n: f"locate({p.expr(n.args['substr'])},{p.expr(n.this)})",
+    exp.Chr: _chr,
+    exp.Concat: _adjacent_strings,
+    exp.DPipe: lambda p, n: f"concat({p.expr(n.this)},{p.expr(n.expression)})",
+    exp.MatchAgainst: _match,
+    exp.JSONArrayContains: lambda p, n: f"{p.expr(n.this)} member of ({p.expr(n.expression)})",
+    exp.AtTimeZone: lambda p, n: f"{p.expr(n.this)} at time zone {_bare(p, n.args['zone'].find(exp.Literal))}",
+    exp.Tuple: lambda p, n: f"({p.list(n.expressions)})",
+    exp.Subquery: lambda p, n: f"({p.query(n.this)})",
+    exp.Exists: lambda p, n: f"exists({p.query(n.this)})",
+    exp.Dot: _qualified_call,
+}

@@ -1,0 +1,116 @@
+"""KEY_COLUMN_USAGE, TABLE_CONSTRAINTS, REFERENTIAL_CONSTRAINTS, CHECK_CONSTRAINTS."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX
+from aurora_mysql.sql.access.visibility import Visibility
+from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.statements.show.create_statements import escape_expression, expression_text
+from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
+from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, integer, longtext
+
+Row = tuple[Any, ...]
+
+
+def _key_column_usage(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> list[Row]:
+    rows: list[Row] = []
+    visibility = Visibility(services.engine.catalog, ctx)
+    for t in visible_tables(ctx, services, name_filter):
+        column_privileges = visibility.column_privileges(t.database, t.name)
+        for index in t.indexes:
+            if index.declared_unique:
+                for n, column in enumerate(index.columns, 1):
+                    if not column_privileges(column):
+                        continue
+                    name = None if column.startswith(FUNCTIONAL_PREFIX) else column
+                    rows.append(
+                        ("def", t.database, index.name, "def", t.database, t.name, name, n, None, None, None, None)
+                    )
+        for fk in t.foreign_keys:
+            for n, (column, referenced) in enumerate(zip(fk.columns, fk.ref_columns, strict=True), 1):
+                if not column_privileges(column):
+                    continue
+                rows.append(
+                    ("def", t.database, fk.name, "def", t.database, t.name, column, n, n, fk.ref_database,
+                     fk.ref_table, referenced)
+                )  # fmt: skip
+    return rows
+
+
+def _table_constraints(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> list[Row]:
+    rows: list[Row] = []
+    for t in visible_tables(ctx, services, name_filter):
+        entries = [
+            (i.name, "PRIMARY KEY" if i.name == "PRIMARY" else "UNIQUE", "YES") for i in t.indexes if i.declared_unique
+        ]
+        entries += [(fk.name, "FOREIGN KEY", "YES") for fk in t.foreign_keys]
+        entries += [(c.name, "CHECK", "YES" if c.enforced else "NO") for c in t.checks_by_name]
+        rows += [("def", t.database, name, t.database, t.name, kind, enforced) for name, kind, enforced in entries]
+    return rows
+
+
+def _referential_constraints(
+    ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER
+) -> list[Row]:
+    catalog = services.engine.catalog
+    rows: list[Row] = []
+    for t in visible_tables(ctx, services, name_filter):
+        for fk in t.foreign_keys:
+            parent = catalog.table(fk.ref_database, fk.ref_table)
+            referenced = [c.lower() for c in fk.ref_columns]
+            key = next(
+                (
+                    i.name
+                    for i in (parent.indexes if parent is not None else ())
+                    if i.unique and [c.lower() for c in i.columns] == referenced
+                ),
+                None,
+            )
+            rows.append(
+                ("def", t.database, fk.name, "def", fk.ref_database, key, "NONE", fk.on_update, fk.on_delete, t.name,
+                 fk.ref_table)
+            )  # fmt: skip
+    return rows
+
+
+def _checks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    return [
+        ("def", t.database, c.name, escape_expression(expression_text(c.expression)))
+        for t in visible_tables(ctx, services)
+        for c in t.checks_by_name
+    ]
+
+
+RELATIONS: dict[str, SystemTable] = {
+    "key_column_usage": SystemTable(
+        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_CATALOG", "TABLE_SCHEMA",
+                   "TABLE_NAME", "COLUMN_NAME", ("ORDINAL_POSITION", integer()),
+                   ("POSITION_IN_UNIQUE_CONSTRAINT", bigint()), "REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME",
+                   "REFERENCED_COLUMN_NAME"),
+        _key_column_usage,
+        _key_column_usage,
+    ),
+    "table_constraints": SystemTable(
+        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_SCHEMA", "TABLE_NAME",
+                   "CONSTRAINT_TYPE", "ENFORCED"),
+        _table_constraints,
+        _table_constraints,
+    ),
+    "referential_constraints": SystemTable(
+        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "UNIQUE_CONSTRAINT_CATALOG",
+                   "UNIQUE_CONSTRAINT_SCHEMA", "UNIQUE_CONSTRAINT_NAME", "MATCH_OPTION", "UPDATE_RULE", "DELETE_RULE",
+                   "TABLE_NAME", "REFERENCED_TABLE_NAME"),
+        _referential_constraints,
+        _referential_constraints,
+    ),
+    "check_constraints": SystemTable(
+        columns_of("CONSTRAINT_CATALOG", "CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", ("CHECK_CLAUSE", longtext())), _checks
+    ),
+}  # fmt: skip

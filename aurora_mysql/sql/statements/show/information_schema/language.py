@@ -1,0 +1,84 @@
+"""The system tables that describe the SQL language: keywords, stopwords and help topics."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any
+
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.engine.inverted_indexes import STOP_WORDS
+from aurora_mysql.sql.context.services import SystemTable
+from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES, Effect, Variable
+from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.functions.registry import UNLIMITED, Function
+from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
+from aurora_mysql.sql.parse.tokens.keywords import RESERVED, RESERVED_BY_MYSQL
+from aurora_mysql.sql.statements.show.system_table_builders import columns_of, integer, longtext, text
+
+Row = tuple[Any, ...]
+
+_ID = ColumnType("int", unsigned=True)
+_CATEGORIES = ("Functions", "System Variables", "Reserved Words")
+_SCOPES = {"global": "global", "session": "session", "both": "global and session"}
+_EFFECTS = {
+    Effect.APPLIED: "Setting it takes effect.",
+    Effect.HARMLESS: "It can be set, and no result depends on it.",
+    Effect.IGNORED: "Setting it has no effect and gives a warning.",
+    Effect.DEFAULT_ONLY: "It can be set only to its default.",
+    Effect.READ_ONLY: "It is read-only.",
+}
+
+
+def _describe_function(name: str, function: Function) -> str:
+    description = f"{name}() is a built-in function."
+    if function.max_args != UNLIMITED:
+        counts = sorted({function.min_args, function.max_args})
+        description += f" Number of arguments: {' to '.join(map(str, counts))}."
+    synonyms = [f"{other.upper()}()" for other in function.names if other.upper() != name]
+    return f"{description} Synonyms: {', '.join(synonyms)}." if synonyms else description
+
+
+def _describe_variable(name: str, variable: Variable) -> str:
+    return f"{name} is a {_SCOPES[variable.scope]} variable. {_EFFECTS[variable.effect]}"
+
+
+@cache
+def _help_topics() -> list[Row]:
+    """Return the topics. Applications use their ids as a list of the numbers from 0 to at least 700."""
+    functions = {name.upper(): function for name, function in sorted(FUNCTIONS.items()) if not name.startswith("_")}
+    topics = [(name, 0, _describe_function(name, function)) for name, function in functions.items()]
+    topics += [(f"@@{name}", 1, _describe_variable(name, variable)) for name, variable in sorted(VARIABLES.items())]
+    topics += [
+        (word, 2, f"{word} is a reserved word. Put it in backticks to use it as a name.")
+        for word in sorted(RESERVED - functions.keys())
+    ]
+    return [(number, *topic, "", "") for number, topic in enumerate(topics)]
+
+
+RELATIONS: dict[str, SystemTable] = {
+    "keywords": SystemTable(
+        columns_of(("WORD", text(128)), ("RESERVED", integer())),
+        lambda ctx, services: [(word, int(word in RESERVED or word in RESERVED_BY_MYSQL)) for word in sorted(KEYWORDS)],
+    ),
+    "innodb_ft_default_stopword": SystemTable(
+        columns_of(("value", text(18))), lambda ctx, services: [(word,) for word in sorted(STOP_WORDS)]
+    ),
+}
+MYSQL: dict[str, SystemTable] = {
+    "help_topic": SystemTable(
+        columns_of(("help_topic_id", _ID), "name", ("help_category_id", _ID), ("description", longtext()),
+                   ("example", longtext()), ("url", longtext())),
+        lambda ctx, services: list(_help_topics()),
+    ),
+    "help_category": SystemTable(
+        columns_of(("help_category_id", _ID), "name", ("parent_category_id", _ID), ("url", longtext())),
+        lambda ctx, services: [(number, name, None, "") for number, name in enumerate(_CATEGORIES)],
+    ),
+    "help_keyword": SystemTable(
+        columns_of(("help_keyword_id", _ID), "name"), lambda ctx, services: [topic[:2] for topic in _help_topics()]
+    ),
+    "help_relation": SystemTable(
+        columns_of(("help_topic_id", _ID), ("help_keyword_id", _ID)),
+        lambda ctx, services: [(topic[0], topic[0]) for topic in _help_topics()],
+    ),
+}  # fmt: skip

@@ -1,0 +1,74 @@
+"""The plan that all SHOW and DESCRIBE statements use: result columns, a row source and an optional filter."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result_types import from_type
+from aurora_mysql.sql.statements.show.filters import WhereFilter, like_matcher
+from aurora_mysql.sql.statements.show.system_table_builders import text
+
+Row = tuple[Any, ...]
+Rows = Callable[[SessionContext, InstanceServices], Sequence[Row]]
+
+
+class ShowPlan:
+    """A :class:`aurora_mysql.sql.context.plan.Plan` that calls `rows` on every execution and filters the result.
+
+    Set `cacheable` only if neither callback retains state of the session that planned the statement.
+    """
+
+    writes = False
+    is_ddl = False
+    needs_transaction = False
+
+    def __init__(
+        self,
+        services: InstanceServices,
+        columns: Sequence[str | tuple[str, ColumnType]],
+        rows: Rows,
+        *,
+        cacheable: bool = False,
+    ) -> None:
+        self.cacheable = cacheable
+        self.services, self._rows = services, rows
+        self._like: tuple[int, Callable[[str], bool]] | None = None
+        self._where: WhereFilter | None = None
+        self._types = [(c, text(256)) if isinstance(c, str) else c for c in columns]
+        self.columns: list[ResultColumn] | None = [from_type(*column) for column in self._types]
+
+    def set_like(self, column: int, matches: Callable[[str], bool]) -> None:
+        self._like = column, matches
+
+    def parse_where(self, cur: TokenCursor, binary: int | None) -> None:
+        self._where = WhereFilter(cur, self._types, binary)
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
+        rows = list(self._rows(ctx, self.services))
+        assert self.columns is not None
+        if self._like is not None:
+            column, matches = self._like
+            rows = [row for row in rows if matches(str(row[column]))]
+        if self._where is not None:
+            rows = await self._where.apply(rows, self.services, ctx, tx)
+        return ResultSet(self.columns, rows)
+
+
+def parse_filter(cur: TokenCursor, plan: ShowPlan, column: int = 0, *, is_binary: bool = False) -> ShowPlan:
+    """Parse an optional trailing LIKE or WHERE and set it as the plan's filter. LIKE applies to `column`.
+
+    `is_binary` makes that column case-sensitive, as the names of databases and tables are.
+    """
+    if cur.accept_word("LIKE"):
+        plan.set_like(column, like_matcher(cur.expect_string(), is_binary=is_binary))
+    elif cur.accept_word("WHERE"):
+        plan.parse_where(cur, column if is_binary else None)
+    cur.expect_end()
+    return plan

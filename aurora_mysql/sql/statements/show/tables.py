@@ -1,0 +1,379 @@
+"""Plan SHOW TABLES, TABLE STATUS, COLUMNS, INDEX and SHOW CREATE."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from aurora_mysql.catalog.model import Column, ColumnType, Table, View
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.access.visibility import Visibility
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.bare_calls import strip_view_mark
+from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
+from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.statements.show.accounts import format_account_options
+from aurora_mysql.sql.statements.show.create_statements import (
+    column_key,
+    create_table_text,
+    create_view_text,
+    default_text,
+    extra_text,
+)
+from aurora_mysql.sql.statements.show.information_schema.objects import (
+    ALL_PRIVILEGES,
+    SYSTEM_DATABASES,
+    statistics_rows,
+    visible_columns,
+)
+from aurora_mysql.sql.statements.show.plan import Row, ShowPlan, parse_filter
+from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
+from aurora_mysql.sql.statements.show.programs import plan_show_create_program
+from aurora_mysql.sql.statements.show.system_table_builders import bigint, datetime_type, longtext, text
+from aurora_mysql.sql.statements.show.table_options import create_options_text
+from aurora_mysql.sql.statements.show.table_sizes import TableSizes
+from aurora_mysql.sql.statements.show.view_columns import view_columns
+from aurora_mysql.sql.statements.show.view_text import view_text
+
+
+def parse_from_clause(cur: TokenCursor) -> str:
+    """Parse an optional ``FROM|IN name``. Return '' if it is absent."""
+    return cur.expect_ident() if cur.accept_any("FROM", "IN") else ""
+
+
+def parse_account_name(cur: TokenCursor) -> tuple[str, str]:
+    """Parse ``user[@host]``."""
+    user = cur.accept_string() or cur.expect_ident()
+    token = cur.peek()
+    if token is not None and token.kind == "uservar":
+        cur.next()
+        return user, str(token.value)
+    if cur.accept_op("@"):
+        return user, cur.accept_string() or cur.expect_ident()
+    return user, "%"
+
+
+def resolve_database(plan_ctx: PlanContext, name: str, is_allowed: Callable[[str], bool]) -> str:
+    """Return the database that a statement names, or the current database.
+
+    Raises:
+        MySQLError: 1046; 1044 if `is_allowed` rejects the name, whether or not the database exists; 1049.
+    """
+    requested = name or plan_ctx.database
+    if not requested:
+        raise mysql_error(1046)
+    database = requested.lower() if requested.lower() in SYSTEM_DATABASES else requested
+    if not is_allowed(database):
+        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
+    if database not in plan_ctx.catalog.databases and database not in SYSTEM_DATABASES:
+        raise mysql_error(1049, requested)
+    return database
+
+
+#: Clients that dump or check every table. They are not shown the tables of `mysql` and `sys`, which a dump could not
+#: restore.
+_DUMP_AND_CHECK_CLIENTS = frozenset(("mysqldump", "mariadb-dump", "mysqlpump", "mysqlcheck", "mariadb-check"))
+
+
+def _list_tables(plan_ctx: PlanContext, database: str) -> list[tuple[str, str]]:
+    catalog = plan_ctx.engine.catalog
+    visibility = Visibility(catalog, plan_ctx.ctx)
+    if database == "information_schema":
+        return [(n, "SYSTEM VIEW") for n in plan_ctx.services.system_tables.list_names(database)]
+    hidden = database in ("mysql", "sys") and plan_ctx.ctx.program_name in _DUMP_AND_CHECK_CLIENTS
+    names = (
+        []
+        if hidden
+        else [
+            (n, "BASE TABLE")
+            for n in plan_ctx.services.system_tables.list_names(database)
+            if visibility.can_see_table(database, n)
+        ]
+    )
+    names += [(t, "BASE TABLE") for d, t in catalog.tables if d == database and visibility.can_see_table(d, t)]
+    names += [(v, "VIEW") for d, v in catalog.views if d == database and visibility.can_see_table(d, v)]
+    return sorted(names)
+
+
+def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> Plan:
+    database = resolve_database(
+        plan_ctx, parse_from_clause(cur), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_list_tables
+    )
+    column_name = f"Tables_in_{database}"
+    following = cur.peek(1)
+    if cur.peek_word("LIKE") and following is not None:
+        column_name += f" ({following.value})"
+    columns: list[str | tuple[str, ColumnType]] = [column_name, "Table_type"] if full else [column_name]
+
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        return [row if full else row[:1] for row in _list_tables(plan_ctx, database)]
+
+    # The tables of information_schema can be named in any case.
+    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), is_binary=database != "information_schema")
+
+
+def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    database = resolve_database(
+        plan_ctx, parse_from_clause(cur), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_list_tables
+    )
+
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        engine = services.engine
+        sizes = TableSizes(services)
+        result: list[Row] = []
+        for name, kind in _list_tables(plan_ctx, database):
+            table = engine.catalog.table(database, name)
+            if table is None:
+                result.append((name, *[None] * 16, "VIEW" if kind == "VIEW" else ""))
+                continue
+            counter = engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
+            result.append(
+                (name, table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter,
+                 utc_datetime(table.create_time_us), None, None, table.collation, None,
+                 create_options_text(table), table.comment)
+            )  # fmt: skip
+        return result
+
+    columns: list[str | tuple[str, ColumnType]] = [
+        "Name", "Engine", ("Version", ColumnType("int")), "Row_format", ("Rows", bigint()),
+        ("Avg_row_length", bigint()), ("Data_length", bigint()), ("Max_data_length", bigint()),
+        ("Index_length", bigint()), ("Data_free", bigint()), ("Auto_increment", bigint()),
+        ("Create_time", datetime_type()), ("Update_time", datetime_type()), ("Check_time", datetime_type()),
+        "Collation", ("Checksum", bigint(False)), ("Create_options", text(256)), ("Comment", text(2048)),
+    ]  # fmt: skip
+    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), is_binary=database != "information_schema")
+
+
+def resolve_table(
+    plan_ctx: PlanContext, name: tuple[str, str], *, show_create: str = ""
+) -> Table | View | list[Column]:
+    """Return the named table or view, or the columns of a system table, if the user may describe it.
+
+    `show_create` (TABLE or VIEW) requires the privileges for the complete definition.
+
+    Raises:
+        MySQLError: 1046; 1142 without the privilege, whether or not the object exists; 1049, 1146.
+    """
+    temporary = plan_ctx.ctx.temporary.tables.get((name[0] or plan_ctx.database, name[1]))
+    if temporary is not None:
+        return temporary
+    catalog = plan_ctx.engine.catalog
+    database = name[0] or plan_ctx.database
+    if not database:
+        raise mysql_error(1046)
+    database = database.lower() if database.lower() in SYSTEM_DATABASES else database
+    visibility = Visibility(catalog, plan_ctx.ctx)
+    resolved = catalog.table(database, name[1]) or catalog.views.get((database, name[1]))
+    if show_create and (show_create == "VIEW" or isinstance(resolved, View)):
+        required = ("SELECT",) * (show_create == "VIEW") + ("SHOW VIEW",) * isinstance(resolved, View)
+        denied = next((need for need in required if need not in visibility.privileges_on(database, name[1])), "")
+    elif show_create:
+        denied = "" if visibility.can_show_create(database, name[1]) else "SHOW"
+    else:
+        denied = "" if visibility.can_describe(database, name[1]) else "SELECT"
+    if denied:
+        raise mysql_error(
+            1142, denied, plan_ctx.ctx.user.user, plan_ctx.ctx.login_host or plan_ctx.ctx.user.host, name[1]
+        )
+    relation = plan_ctx.services.system_tables.find(database, name[1])
+    if relation is not None:
+        return [Column(n, t) for n, t in relation.columns]
+    if resolved is None:
+        if database not in catalog.databases and database not in SYSTEM_DATABASES:
+            raise mysql_error(1049, database)
+        raise mysql_error(1146, database, name[1])
+    return resolved
+
+
+def _is_temporary(plan_ctx: PlanContext, resolved: Table | View | list[Column]) -> bool:
+    """Return True if `resolved` is one of the session's temporary tables."""
+    return any(resolved is table for table in plan_ctx.ctx.temporary.tables.values())
+
+
+def _parse_target(cur: TokenCursor) -> tuple[str, str]:
+    if not cur.accept_any("FROM", "IN"):
+        raise cur.syntax_error()
+    database, name = cur.expect_name()
+    return parse_from_clause(cur) or database, name
+
+
+def plan_columns(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> Plan:
+    return parse_filter(cur, columns_plan(plan_ctx, _parse_target(cur), full=full))
+
+
+def _all_privileges(column: str) -> str:
+    return ALL_PRIVILEGES
+
+
+def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) -> ShowPlan:
+    """Plan DESCRIBE or SHOW [FULL] COLUMNS for `name`."""
+    resolved = resolve_table(plan_ctx, name)
+    is_temporary = _is_temporary(plan_ctx, resolved)
+
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        columns = (
+            visible_columns(resolved)
+            if isinstance(resolved, Table)
+            else view_columns(resolved, ctx, services)
+            if isinstance(resolved, View)
+            else resolved
+        )
+        if isinstance(resolved, View) and not columns:
+            raise mysql_error(1356, resolved.database, resolved.name)
+        out: list[Row] = []
+        visibility = Visibility(services.engine.catalog, ctx)
+        privileges_on = (
+            visibility.column_privileges(resolved.database, resolved.name)
+            if isinstance(resolved, Table | View) and not is_temporary
+            else _all_privileges
+        )
+        for c in columns:
+            privileges = privileges_on(c.name)
+            if not privileges:
+                continue
+            key = column_key(resolved, c) if isinstance(resolved, Table) else ""
+            null = "YES" if c.nullable else "NO"
+            if full:
+                out.append((c.name, type_text(c.type), c.type.collation, null, key, default_text(c), extra_text(c),
+                            privileges, c.comment))  # fmt: skip
+            else:
+                out.append((c.name, type_text(c.type), null, key, default_text(c), extra_text(c)))
+        return out
+
+    columns: list[str | tuple[str, ColumnType]] = ["Field", ("Type", longtext())]
+    if full:
+        columns.append("Collation")
+    columns += [("Null", text(3)), ("Key", text(3)), ("Default", longtext()), "Extra"]
+    if full:
+        columns += ["Privileges", ("Comment", text(1024))]
+    return ShowPlan(plan_ctx.services, columns, rows)
+
+
+def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    resolved = resolve_table(plan_ctx, _parse_target(cur))
+    is_temporary = _is_temporary(plan_ctx, resolved)
+
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        if not isinstance(resolved, Table):
+            return []
+        may_see_column = Visibility(services.engine.catalog, ctx).index_column_filter(resolved.database, resolved.name)
+        return [
+            (resolved.name, non_unique, name, seq, column, order, cardinality, sub_part, None, nullable, kind, "",
+             comment, visible, expr)
+            for non_unique, name, seq, column, order, cardinality, sub_part, nullable, kind, comment, visible, expr
+            in statistics_rows(resolved, TableSizes(services))
+            if is_temporary or column is None or may_see_column(column)
+        ]  # fmt: skip
+
+    columns: list[Any] = [
+        "Table", ("Non_unique", ColumnType("int")), "Key_name", ("Seq_in_index", bigint()), "Column_name", "Collation",
+        ("Cardinality", bigint(False)), ("Sub_part", bigint(False)), "Packed", "Null", "Index_type", "Comment",
+        ("Index_comment", text(1024)), "Visible", ("Expression", longtext()),
+    ]  # fmt: skip
+    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows))
+
+
+def is_mariadb_dump(ctx: SessionContext) -> bool:
+    """Return True if the client is MariaDB's dump program, whose output may be loaded into MariaDB."""
+    return ctx.client_library == "libmariadb" and ctx.program_name in ("mysqldump", "mariadb-dump")
+
+
+def _quote_for_session(ddl: str, ctx: SessionContext) -> str:
+    return quote_for_mode(ddl, ctx.settings.sql_mode, quotes_all=ctx.variables.get("sql_quote_show_create", True))
+
+
+def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan SHOW CREATE, with the cursor after those keywords."""
+    if cur.accept_any("DATABASE", "SCHEMA"):
+        guard = " /*!32312 IF NOT EXISTS*/" if cur.accept_word("IF", "NOT", "EXISTS") else ""
+        name = resolve_database(plan_ctx, cur.expect_ident(), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_use)
+        cur.expect_end()
+        database = plan_ctx.catalog.databases.get(name)
+        charset = database.charset if database is not None else "utf8mb4"
+        collation = database.collation if database is not None else "utf8mb4_0900_ai_ci"
+        ddl = (
+            f"CREATE DATABASE{guard} {backtick(name)} /*!40100 DEFAULT CHARACTER SET {charset}"
+            f"{f' COLLATE {collation}' if charset == 'utf8mb4' or not collation.endswith('_ci') else ''} */ "
+            "/*!80016 DEFAULT ENCRYPTION='N' */"
+        )
+        return ShowPlan(
+            plan_ctx.services,
+            ["Database", ("Create Database", text(1024))],
+            lambda ctx, s: [(name, _quote_for_session(ddl, ctx))],
+        )
+    if cur.accept_word("USER"):
+        return _show_create_user(cur, plan_ctx)
+    kind = cur.accept_any("TABLE", "VIEW")
+    if kind is None:
+        program_kind = cur.accept_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
+        if program_kind is None:
+            raise cur.syntax_error()
+        return plan_show_create_program(program_kind, cur, plan_ctx)
+    target = cur.expect_name()
+    cur.expect_end()
+    resolved = resolve_table(plan_ctx, target, show_create=kind)
+    if isinstance(resolved, Table):
+        if kind == "VIEW":
+            raise mysql_error(1347, resolved.database, resolved.name, "VIEW")
+        table = resolved
+
+        def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+            counter = services.engine.auto_increment.peek(table)
+            ddl = create_table_text(
+                table, ctx.settings.tzinfo, auto_increment=counter, for_mariadb=is_mariadb_dump(ctx)
+            )
+            return [(table.name, _quote_for_session(ddl, ctx))]
+
+        return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], rows)
+    if isinstance(resolved, View):
+        view = resolved
+        columns: list[str | tuple[str, ColumnType]] = [
+            "View", ("Create View", text(1024)), "character_set_client", "collation_connection",
+        ]  # fmt: skip
+
+        def view_row(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+            # MariaDB's dump program gets the original text: a view imported from MariaDB must load there again.
+            definition, named = (
+                (strip_view_mark(view.definition), False)
+                if is_mariadb_dump(ctx)
+                else view_text(view, ctx, services, qualified=False)
+            )
+            ddl = _quote_for_session(create_view_text(view, definition, with_columns=not named), ctx)
+            return [(view.name, ddl, view.charset, view.collation)]
+
+        return ShowPlan(plan_ctx.services, columns, view_row)
+    lines = ",\n".join(f"  {backtick(c.name)} {type_text(c.type)}" for c in resolved)
+    # Clients expect a regular table in `mysql` and a temporary table in information_schema.
+    system = (target[0] or plan_ctx.database).lower() == "mysql"
+    kind, named = ("TABLE", target[1]) if system else ("TEMPORARY TABLE", target[1].upper())
+    ddl = f"CREATE {kind} {backtick(named)} (\n{lines}\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb3"
+    return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], lambda ctx, s: [(named, ddl)])
+
+
+def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    if cur.accept_word("CURRENT_USER"):
+        if cur.accept_op("("):
+            cur.expect_op(")")
+        account = (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host)
+    else:
+        account = parse_account_name(cur)
+    cur.expect_end()
+    if (
+        account != (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host)
+        and not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_accounts()
+    ):
+        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, "mysql")
+    user = plan_ctx.catalog.users.get(account)
+    if user is None:
+        raise mysql_error(1396, "SHOW CREATE USER", f"'{account[0]}'@'{account[1]}'")
+    secret = user.auth_string.replace("'", "''")
+    ddl = (
+        f"CREATE USER {backtick(user.user)}@{backtick(user.host)} IDENTIFIED WITH '{user.plugin}'"
+        f"{f' AS {chr(39)}{secret}{chr(39)}' if secret else ''} {format_account_options(user)}"
+    )
+    return ShowPlan(
+        plan_ctx.services, [(f"CREATE USER for {user.user}@{user.host}", text(1024))], lambda ctx, s: [(ddl,)]
+    )

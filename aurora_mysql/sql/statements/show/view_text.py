@@ -1,0 +1,242 @@
+"""Format a view's SELECT as MySQL 8.0 does: ``SELECT a FROM t`` becomes ``select `t`.`a` AS `a` from `t` ``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import View
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
+from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.statements.show.expression_text import Unprintable, print_expression
+
+
+def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:
+    """Return the formatted definition, and whether its column names match the view's (so no column list is needed).
+
+    `qualified` prefixes tables with their databases, as information_schema does. An invalid view is shown as written.
+    """
+    engine = services.engine
+    names = ResolvedNames()
+    plan_ctx = PlanContext(
+        engine.catalog, view.database, ctx, engine, services, view.definition, needs=RequiredPrivileges()
+    )
+    try:
+        tree = parse_stored_view(view.definition)
+        column_names = [c.name for c in translate_select(tree, plan_ctx, names=names).columns]
+        cross_database = any(t.db and t.db != view.database for t in tree.find_all(exp.Table))
+        text = _Printer(names, view.database, qualified or cross_database).query(tree)
+    except (MySQLError, Unprintable):
+        return strip_view_mark(view.definition), False
+    return text, list(view.columns) == column_names
+
+
+_SET_OPERATIONS: dict[type[exp.Expression], str] = {
+    exp.Union: "union",
+    exp.Except: "except",
+    exp.Intersect: "intersect",
+}
+
+
+class _Printer:
+    introducer = ""
+
+    def __init__(self, names: ResolvedNames, database: str, qualified: bool) -> None:
+        self.names, self.database, self.qualified = names, database, qualified
+        #: Names of the CTEs in scope.
+        self.cte_names: list[str] = []
+
+    # --- queries ---------------------------------------------------------------------------------------------
+
+    def query(self, node: exp.Expression) -> str:
+        outer_count = len(self.cte_names)
+        prefix = self._with(node)
+        try:
+            if isinstance(node, exp.Select):
+                return prefix + self._select(node)
+            if isinstance(node, exp.SetOperation):
+                return prefix + self._set_operation(node)
+            if isinstance(node, exp.Subquery | exp.Paren) and not node.args.get("alias"):
+                return f"{prefix}({self.query(node.this)}){self._order_and_limit(node, {})}"
+        finally:
+            del self.cte_names[outer_count:]
+        raise Unprintable
+
+    def _with(self, node: exp.Expression) -> str:
+        with_ = node.args.get("with_")
+        if with_ is None:
+            return ""
+        recursive = bool(with_.args.get("recursive"))
+        ctes = []
+        for cte in with_.expressions:
+            alias = cte.args["alias"]
+            if recursive:
+                self.cte_names.append(alias.name.lower())
+            ctes.append(f"{self._alias(alias)} as ({self.query(cte.this)})")
+            if not recursive:
+                self.cte_names.append(alias.name.lower())
+        return f"with {'recursive ' if recursive else ''}{','.join(ctes)} "
+
+    def _set_operation(self, node: exp.SetOperation) -> str:
+        word = _SET_OPERATIONS.get(type(node))
+        if word is None:
+            raise Unprintable
+        right = self.query(node.expression)
+        if isinstance(node.expression, exp.SetOperation):
+            right = f"({right})"
+        text = f"{self.query(node.this)} {word}{'' if node.args.get('distinct') else ' all'} {right}"
+        return text + self._order_and_limit(node, {})
+
+    def _select(self, node: exp.Select) -> str:
+        for part in ("hint", "windows", "locks", "operation_modifiers", "into", "kind"):
+            if node.args.get(part):
+                raise Unprintable
+        entries = self.names.entries.get(id(node))
+        if entries is None:
+            raise Unprintable
+        items: dict[str, str] = {}
+        select_list = []
+        for item, name, column in entries:
+            text = self.qualified_column(column) if column is not None else self.expr(item)
+            items.setdefault(name.lower(), text)
+            # MySQL omits implicit aliases in the subquery of an expression.
+            named = (
+                not isinstance(node.parent, exp.Subquery | exp.Exists)
+                or _is_derived_table(node)
+                or _has_alias(node, name)
+            )
+            select_list.append(f"{text} AS {backtick(name)}" if named else text)
+        text = f"select {'distinct ' if node.args.get('distinct') is not None else ''}{','.join(select_list)}"
+        source = node.args.get("from_")
+        if source is not None:
+            text += f" from {self._append_joins(self._factor(source.this), node.args.get('joins') or [])}"
+        where = node.args.get("where")
+        if where is not None:
+            text += f" where {self.expr(where.this)}"
+        group = node.args.get("group")
+        if group is not None:
+            text += f" group by {','.join(self._sort_term(e, select_list) for e in group.expressions)}"
+            text += " with rollup" if group.args.get("rollup") else ""
+        having = node.args.get("having")
+        if having is not None:
+            text += f" having {self.expr(having.this)}"
+        return text + self._order_and_limit(node, items, select_list)
+
+    def _order_and_limit(self, node: exp.Expression, items: dict[str, str], select_list: Sequence[str] = ()) -> str:
+        """Format the ORDER BY and LIMIT clauses."""
+        text = ""
+        order = node.args.get("order")
+        if order is not None:
+            text += f" order by {self._order(order, items, select_list)}"
+        limit, offset = node.args.get("limit"), node.args.get("offset")
+        if limit is not None:
+            count = limit.args.get("expression")
+            start = None if offset is None else offset.args.get("expression")
+            text += f" limit {'' if start is None else f'{self.expr(start)},'}{self.expr(count)}"
+        return text
+
+    def _order(self, order: exp.Expression, items: dict[str, str], select_list: Sequence[str] = ()) -> str:
+        terms = []
+        for ordered in order.expressions:
+            node = ordered.this if isinstance(ordered, exp.Ordered) else ordered
+            desc = " desc" if isinstance(ordered, exp.Ordered) and ordered.args.get("desc") else ""
+            if isinstance(node, exp.Column) and not node.table and id(node) not in self.names.columns:
+                # The name refers to a select item. If that item is a column of the same name, print the column.
+                item = items.get(node.name.lower(), "")
+                same = item.endswith(f".{backtick(node.name)}")
+                terms.append((item if same else backtick(node.name)) + desc)
+            else:
+                terms.append(self._sort_term(node, select_list) + desc)
+        return ",".join(terms)
+
+    def _sort_term(self, node: exp.Expression, select_list: Sequence[str]) -> str:
+        """Format a GROUP BY or ORDER BY term. A number refers to the select item at that position."""
+        if isinstance(node, exp.Literal) and not node.is_string and node.this.isdigit():
+            position = int(node.this)
+            if 0 < position <= len(select_list):
+                return select_list[position - 1].rpartition(" AS `")[0]
+            return str(position)
+        return self.expr(node)
+
+    # --- FROM ------------------------------------------------------------------------------------------------
+
+    def _append_joins(self, text: str, joins: Sequence[exp.Expression]) -> str:
+        """Append `joins` to the already formatted table factor `text`."""
+        for join in joins:
+            right = self._factor(join.this)
+            side = str(join.args.get("side") or "").lower()
+            word = "straight_join" if "STRAIGHT" in str(join.args.get("kind") or "").upper() else "join"
+            if side == "right":
+                text, right = right, text
+            text += f" left {word} {right}" if side else f" {word} {right}"
+            on = join.args.get("on")
+            pairs = self.names.merged.get(id(join))
+            if pairs:
+                equal = [f"({self.qualified_column(a)} = {self.qualified_column(b)})" for a, b in pairs]
+                text += f" on({equal[0] if len(equal) == 1 else '(' + ' and '.join(equal) + ')'})"
+            elif on is not None:
+                text += f" on({self.expr(on)})"
+            text = f"({text})"
+        return text
+
+    def _factor(self, node: exp.Expression) -> str:
+        joins = node.args.get("joins") or []
+        alias = node.args.get("alias")
+        if isinstance(node, exp.Table) and isinstance(node.this, exp.Identifier):
+            is_cte = not node.db and node.name.lower() in self.cte_names
+            database = f"{backtick(node.db or self.database)}." if self.qualified and not is_cte else ""
+            text = f"{database}{backtick(node.name)}"
+            if alias is not None and alias.name != node.name:
+                text += f" {backtick(alias.name)}"
+        elif isinstance(node, exp.Lateral) and alias is not None:
+            text = f"lateral ({self.query(node.this.this)}) {self._alias(alias)}"
+        elif isinstance(node, exp.Subquery) and alias is not None:
+            text = f"({self.query(node.this)}) {self._alias(alias)}"
+        elif isinstance(node, exp.Subquery | exp.Paren) and node.this is not None:
+            text = self._factor(node.this)
+        else:
+            raise Unprintable
+        return self._append_joins(text, joins)
+
+    def _alias(self, alias: exp.Expression) -> str:
+        columns = alias.args.get("columns") or []
+        column_list = f" ({','.join(backtick(c.name) for c in columns)})" if columns else ""
+        return backtick(alias.name) + column_list
+
+    # --- expressions -----------------------------------------------------------------------------------------
+
+    def qualified_column(self, column: RelationColumn) -> str:
+        relation = column.relation
+        if relation is None:
+            return backtick(column.name)
+        table = relation.table
+        text = f"{backtick(relation.alias)}.{backtick(column.name)}"
+        unaliased = table is not None and relation.alias == table.name
+        return f"{backtick(relation.database)}.{text}" if self.qualified and unaliased else text
+
+    def expr(self, node: Any) -> str:
+        return print_expression(self, node)
+
+    def order(self, order: exp.Expression) -> str:
+        """Format an ORDER BY that cannot refer to select items."""
+        return self._order(order, {})
+
+    def list(self, nodes: Sequence[exp.Expression]) -> str:
+        return ",".join(self.expr(n) for n in nodes)
+
+
+def _is_derived_table(node: exp.Select) -> bool:
+    return isinstance(node.parent, exp.Subquery) and isinstance(node.parent.parent, exp.From | exp.Join | exp.Lateral)
+
+
+def _has_alias(node: exp.Select, name: str) -> bool:
+    return any(isinstance(item, exp.Alias) and item.alias == name for item in node.expressions)

@@ -1,1 +1,0 @@
-"""Conversions of single computed values."""

@@ -1,0 +1,57 @@
+"""Test that information_schema queries about one table do the work for that table only."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from unittest.mock import patch
+
+import pytest
+
+from aurora_mysql.sql.statements.select.select_plan import SelectPlan
+from aurora_mysql.sql.statements.show.information_schema import objects
+from tests.support.cluster import wait_for
+from tests.support.local_server import LocalServer, query, run_local_server
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalServer]:
+    with run_local_server(tmp_path_factory.mktemp("catalog")) as server, server.connect() as connection:
+        for definition in ("t (a INT PRIMARY KEY, b INT)", "u (c INT)", "U (d INT)"):
+            query(connection, f"CREATE TABLE {definition}")
+        yield server
+
+
+def test_duckdb_gets_only_the_named_table(server: LocalServer) -> None:
+    sql = "SELECT column_name FROM information_schema.columns WHERE table_schema = DATABASE() AND table_name = '{}'"
+    with server.connect() as connection, patch.object(objects, "_column_row", wraps=objects._column_row) as make_row:
+        query(connection, "SET aurora_memory_plans = OFF")
+        assert query(connection, sql.format("t")) == [("a",), ("b",)]
+        assert make_row.call_count == 2
+        assert query(connection, sql.format("U")) == [("d",)]
+        assert query(connection, sql.format("u") + " OR column_name = 'a'") == [("a",), ("c",)]
+
+
+def test_condition_restricts_only_its_own_table(server: LocalServer) -> None:
+    with server.connect() as connection:
+        query(connection, "SET aurora_memory_plans = OFF")
+        assert query(
+            connection,
+            "SELECT y.table_name, (SELECT 1 FROM DUAL WHERE y.table_name = 't') FROM information_schema.tables x "
+            "JOIN information_schema.tables y USING (table_schema) WHERE x.table_name = 'u' ORDER BY 1",
+        ) == [("U", None), ("t", 1), ("u", None)]
+
+
+def test_constant_item_follows_its_literals_and_fails_only_with_rows(server: LocalServer) -> None:
+    sql = "SELECT {} AS x FROM information_schema.columns WHERE table_name = '{}'"
+    with server.connect() as connection, patch.object(SelectPlan, "run", side_effect=AssertionError("ran in DuckDB")):
+        assert query(connection, sql.format("INSTR(VERSION(), 'maria')", "t")) == [(0,), (0,)]
+        assert query(connection, sql.format("INSTR(VERSION(), '.')", "t")) == [(2,), (2,)]
+        assert query(connection, sql.format("ABS(999999999999999999) * 99", "missing")) == []
+
+
+def test_row_estimate_follows_writes(server: LocalServer) -> None:
+    sql = "SELECT table_rows FROM information_schema.tables WHERE table_name = 't'"
+    with server.connect() as connection:
+        assert query(connection, sql) == [(0,)]
+        query(connection, "INSERT INTO t VALUES (1, 1), (2, 2)")
+        wait_for(lambda: query(connection, sql) == [(2,)], 20, "the new estimate")
