@@ -10,11 +10,10 @@ from aurora_mysql.query_logs.escaping import encode_entry, escape_name, escape_q
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.statistics.connection_events import ConnectionEvent
 from aurora_mysql.sql.context.variables.log_variables import AUDIT_EVENTS, split_list
+from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lenient_tokens import scan_tokens
 
-_DML = frozenset(
-    ("SELECT", "WITH", "(", "TABLE", "VALUES", "INSERT", "REPLACE", "UPDATE", "DELETE", "LOAD", "CALL", "DO", "HANDLER")
-)
+_DML = list_keywords(Trait.AUDITED_AS_DML)
 _SCHEMA_CHANGES = ("CREATE", "ALTER", "DROP", "RENAME")
 _MAX_CACHED_TABLE_FIELDS = 1024
 

@@ -24,9 +24,10 @@ from aurora_mysql.sql.context.statistics.digest_summary import DigestSummary
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.context.statistics.statement_stats import StatementTimes
 from aurora_mysql.sql.functions.bootstrap import bootstrap
-from aurora_mysql.sql.statements.ddl.dispatch import plan_ddl
+from aurora_mysql.sql.parse.tokens.statement import split
+from aurora_mysql.sql.statements.ddl.statements import plan_schema_change
+from aurora_mysql.sql.statements.dispatch.planners import plan_text
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
-from aurora_mysql.sql.statements.show.statements import plan_show
 from tests.support.engine_world import MemoryVolume
 
 
@@ -96,7 +97,7 @@ class SchemaSession:
             needs=RequiredPrivileges(),
         )
         show = sql.split()[0].upper() in ("SHOW", "DESC", "DESCRIBE", "EXPLAIN")
-        plan = (plan_show if show else plan_ddl)(sql, plan_ctx)
+        plan = plan_text(split(sql)[0], plan_ctx) if show else plan_schema_change(sql, plan_ctx)
         result: Any = await plan.run(self.ctx, None, ())
         if not show:
             return None

@@ -15,12 +15,13 @@ from aurora_mysql.replication.source.layout import Annotation
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account
+from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.statements.show.accounts import format_account_options
 from aurora_mysql.sql.statements.show.create_statements import create_table_text
 
-_LOGGED_VERBS = frozenset(("CREATE", "ALTER", "DROP", "RENAME", "TRUNCATE", "GRANT", "REVOKE", "SET"))
+_LOGGED_VERBS = list_keywords(Trait.LOGGED_AS_TEXT)
 _PASSWORD_STATEMENTS = (["CREATE", "USER"], ["ALTER", "USER"], ["SET", "PASSWORD"])
 #: A DEFINER clause comes before the first of these words.
 _AFTER_DEFINER = frozenset(("SQL", "VIEW", "PROCEDURE", "FUNCTION", "TRIGGER", "EVENT"))

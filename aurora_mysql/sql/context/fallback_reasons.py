@@ -8,15 +8,11 @@ from __future__ import annotations
 from enum import StrEnum
 
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES, Trait, list_keywords
 
 #: The first keywords of the statements that the core may run.
-NATIVE_TYPES = frozenset(
-    ("SELECT", "WITH", "(", "INSERT", "REPLACE", "UPDATE", "DELETE", "BEGIN", "START", "COMMIT", "ROLLBACK",
-     "SAVEPOINT", "RELEASE")
-)  # fmt: skip
-#: The first keywords of queries.
-QUERY_TYPES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
-_WRITE_TYPES = frozenset(("INSERT", "REPLACE", "UPDATE", "DELETE"))
+NATIVE_TYPES = list_keywords(Trait.NATIVE)
+_WRITE_TYPES = list_keywords(Trait.ROW_WRITE)
 
 
 class PythonReason(StrEnum):

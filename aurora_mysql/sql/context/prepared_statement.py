@@ -6,22 +6,8 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import ResultColumn, Value
-
-#: Statement types that PREPARE accepts in addition to queries and DML.
-_PREPARABLE = frozenset(
-    (
-        "ALTER", "ANALYZE", "BEGIN", "CALL", "CHECK", "CHECKSUM", "COMMIT", "CREATE", "DELETE", "DESC", "DESCRIBE",
-        "DO", "DROP", "EXPLAIN", "FLUSH", "GRANT", "KILL", "OPTIMIZE", "RENAME", "REPAIR", "RESET", "REVOKE",
-        "ROLLBACK", "SAVEPOINT", "RELEASE", "SET", "SHOW", "START", "TRUNCATE", "UNLOCK", "XA", "SIGNAL",
-    )
-)  # fmt: skip
-
-
-def can_be_prepared(keyword: str) -> bool:
-    """Return True if PREPARE accepts a statement that starts with this keyword."""
-    return keyword in _PREPARABLE or keyword in PARAMETERIZED_STATEMENTS
 
 
 class StatementSource(NamedTuple):

@@ -13,6 +13,7 @@ from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import diagnostics
+from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.transactions import statements
@@ -22,7 +23,6 @@ _Batch = TypeVar("_Batch")
 
 #: Values of character_set_results for which strings need no conversion.
 _UTF8 = (None, "utf8mb4", "utf8mb3", "utf8", "binary")
-_QUERY_TYPES = ("SELECT", "WITH", "(", "VALUES", "TABLE")
 
 
 async def run_plan(
@@ -164,7 +164,7 @@ async def _commit_statement(ctx: SessionContext, transaction: Transaction) -> No
     if transaction.has_writes:
         ctx.cancel_time_limit()
     running = ctx.running
-    if await transaction.commit() and running is not None and running.type in _QUERY_TYPES and not ctx.programs:
+    if await transaction.commit() and running is not None and running.type in QUERY_TYPES and not ctx.programs:
         running.has_committed, ctx.kill_query = True, False
 
 

@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
@@ -42,9 +43,8 @@ class Access(IntEnum):
     END = 6
 
 
-_QUERIES = frozenset(("SELECT", "WITH", "(", "TABLE", "VALUES"))
-_INSTANCE_READS = frozenset(("SHOW", "DESCRIBE", "DESC", "USE", "CHECKSUM", "HELP"))
-_LOCAL = frozenset(("KILL", "DEALLOCATE", "GET", "SIGNAL", "UNLOCK"))
+_INSTANCE_READS = list_keywords(Trait.INSTANCE_READ)
+_LOCAL = list_keywords(Trait.LOCAL)
 #: Reserved words that begin a write inside WITH or a stored function, and functions whose state is on the writer.
 _WRITE_WORDS = frozenset(
     ("update", "delete", "call", "create", "drop", "lock", "kill", "outfile", "dumpfile", "uuid_short",
@@ -188,14 +188,14 @@ def _classify_text(source: StatementSource, ctx: SessionContext, definitions: _D
     kinds = [_classify_statement(statement, source.database, ctx, definitions) for statement in statements]
     # In a batch, a statement that changes the session may change where the next one must run.
     access = reduce(lambda first, second: min(max(first, second), Access.WRITE), kinds)
-    if len(statements) > 1 and any(statement.type not in _QUERIES for statement in statements):
+    if len(statements) > 1 and any(statement.type not in QUERY_TYPES for statement in statements):
         access = Access.WRITE
     return access, all(statement.type != "EXECUTE" for statement in statements)
 
 
 def _classify_statement(statement: Statement, database: str, ctx: SessionContext, definitions: _Definitions) -> Access:
     keyword, tokens = statement.type, statement.tokens
-    if keyword in _QUERIES:
+    if keyword in QUERY_TYPES:
         return definitions.scan(tokens, database)
     words = [token.lower() for token in tokens if len(token) <= _MAX_NAME_CHARS]
     if keyword == "EXECUTE":
@@ -207,7 +207,7 @@ def _classify_statement(statement: Statement, database: str, ctx: SessionContext
         return Access.BEGIN_READ_ONLY if "only" in words else Access.WRITE if "write" in words else Access.BEGIN
     if keyword in ("COMMIT", "ROLLBACK"):
         return Access.WRITE if "to" in words else Access.END
-    if keyword in _INSTANCE_READS or keyword == "PREPARE":
+    if keyword in _INSTANCE_READS:
         return Access.INSTANCE_READ
     if keyword in ("EXPLAIN", "DO"):
         return max(definitions.scan(tokens, database), Access.INSTANCE_READ)

@@ -51,6 +51,7 @@ from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.insert_rows import try_read_rows
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.portability.window import FormWarning
+from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut, has_same_literals
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -77,8 +78,7 @@ _WIDE_RESULT_THRESHOLD = 1000
 #: The first row of a bulk INSERT must end within this many characters.
 _MAX_FIRST_ROW_LENGTH = 32_768
 
-#: Statements that leave the diagnostics area for the next one to read.
-_KEEP_WARNINGS = ("SHOW", "GET")
+_KEEP_WARNINGS = list_keywords(Trait.KEEPS_WARNINGS)
 
 
 class Executor(SessionOperations):
@@ -413,7 +413,7 @@ class Executor(SessionOperations):
                 names = found.literals if keyword in verbs.SAVEPOINT_KEYWORDS and (found := cut(text)) else ()
                 self._cache_text(environment, text, statement, None, names, _new_shape(keyword, settings))
             return ok
-        if keyword in ("PREPARE", "EXECUTE", "DEALLOCATE"):
+        if keyword in DYNAMIC_SQL:
             return await self._sql_prepared(ctx, statement)
         if keyword == "DROP" and len(statement.tokens) > 1 and statement.tokens[1].upper() == "PREPARE":
             return await self._sql_prepared(ctx, statement)

@@ -26,9 +26,10 @@ from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.statements.dispatch.statements import PARAMETERIZED_STATEMENTS, plan_parameterized, plan_text
+from aurora_mysql.sql.statements.dispatch.planners import plan_text
+from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
 from aurora_mysql.sql.statements.select.explain.traditional import scans_table
 from aurora_mysql.sql.statements.transactions import statements
 

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource, can_be_prepared
+from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
@@ -18,12 +18,16 @@ from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.statement_kinds import PREPARABLE, Trait, list_keywords
 from aurora_mysql.sql.parse.text_patterns import same_values
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.transactions.statements import is_transaction_control
+
+_REFUSED = list_keywords(Trait.REFUSED_BY_PREPARE)
+_PLANNED = list_keywords(Trait.PLANNED_BY_PREPARE)
 
 
 @contextmanager
@@ -57,12 +61,12 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     if len(statements) != 1:
         raise mysql_error(1065) if not statements else syntax_error(statements[1].text, 0)
     statement = statements[0]
-    if statement.type in ("PREPARE", "EXECUTE", "DEALLOCATE", "USE", "LOAD", "LOCK", "RESIGNAL", "GET"):
+    if statement.type in _REFUSED:
         raise mysql_error(1295)
-    if not can_be_prepared(statement.type):
+    if statement.type not in PREPARABLE:
         raise syntax_error(statement.text, 0)
     prepared = Prepared(source, statement, statement.param_count)
-    if statement.type in PARAMETERIZED_STATEMENTS or statement.type in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
+    if statement.type in _PLANNED:
         probe = statement
         if statement.param_count:
             probe = await bind_any(planning, ctx, statement, [1] * statement.param_count)

@@ -5,18 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
-#: Statements that MySQL does not allow inside a stored program.
-FORBIDDEN_STATEMENTS = {"LOAD", "LOCK", "UNLOCK", "USE", "HANDLER"}
-DYNAMIC_SQL = {"PREPARE", "EXECUTE", "DEALLOCATE"}
-#: Statement types that commit, explicitly or implicitly.
-_COMMIT_STATEMENTS = {
-    "COMMIT", "ROLLBACK", "START", "BEGIN", "CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME", "GRANT", "REVOKE", "FLUSH",
-    "ANALYZE", "OPTIMIZE", "REPAIR", "XA",
-}  # fmt: skip
-#: Statement types that return a result set.
-RESULT_STATEMENTS = {"SELECT", "WITH", "(", "TABLE", "VALUES", "SHOW", "DESCRIBE", "DESC", "EXPLAIN", "CHECK"}
+FORBIDDEN_STATEMENTS = list_keywords(Trait.REFUSED_BY_PROGRAMS)
+_COMMIT_STATEMENTS = list_keywords(Trait.COMMITS)
+RESULT_STATEMENTS = list_keywords(Trait.RETURNS_ROWS)
 
 
 def is_event_definition(tokens: Sequence[str]) -> bool:

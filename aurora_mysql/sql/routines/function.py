@@ -16,6 +16,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
+from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.result import Value
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
 
 #: Statement types that may have side effects.
-_WRITE_STATEMENTS = frozenset(("INSERT", "UPDATE", "DELETE", "CALL", "CREATE", "DROP", "DO", "LOAD", "HANDLER"))
+_WRITE_STATEMENTS = list_keywords(Trait.SIDE_EFFECTS)
 _REPLACE_INTO = re.compile(r"(?i)\breplace\s+(?!\()")
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.context.prepared_statement import can_be_prepared
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.grammar.statements import check_expression, check_setting, check_text
 from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
+from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, PREPARABLE, QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, split
 from aurora_mysql.sql.routines.embedded_sql import (
-    DYNAMIC_SQL,
     FORBIDDEN_STATEMENTS,
     RESULT_STATEMENTS,
     check_nested_statement,
@@ -209,7 +208,7 @@ class BodyParser:
             if name in self._cursors[-1]:
                 raise mysql_error(1333, name)
             statement, _ = self._statement()
-            if statement.type not in ("SELECT", "WITH", "(", "VALUES", "TABLE"):
+            if statement.type not in QUERY_TYPES:
                 raise mysql_error(1322)
             self._cursors[-1].add(name)
             block.cursors.append(Cursor(name, statement))
@@ -472,14 +471,14 @@ class BodyParser:
             map(str.upper, statement.tokens)
         ):
             self._check(check_text, source)
-        elif not can_be_prepared(statement.type) and statement.type not in DYNAMIC_SQL:
+        elif statement.type not in PREPARABLE and statement.type not in DYNAMIC_SQL:
             self._check(check_text, source)  # Not a known statement: report the syntax error.
         if self._kind == "EVENT" and is_event_definition(statement.tokens):
             raise mysql_error(1576)
         if self._kind in ("FUNCTION", "TRIGGER"):
             check_nested_statement(statement)
         into: list[str] = []
-        if statement.type in ("SELECT", "WITH", "(", "TABLE", "VALUES"):
+        if statement.type in QUERY_TYPES:
             statement, into = split_into(statement, self._resolve_local)
         return statement, into
 

@@ -4,40 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from time import perf_counter
+from typing import get_args
 
+from aurora_mysql.sql.parse.statement_kinds import BY_KEYWORD, UNKNOWN_COUNTER, Group
 from aurora_mysql.util.histogram import DurationHistogram
 
-_KEYWORDS = {
-    "select": ("SELECT", "WITH", "(", "TABLE", "VALUES"),
-    "insert": ("INSERT", "REPLACE", "LOAD"),
-    "update": ("UPDATE",),
-    "delete": ("DELETE",),
-    "ddl": ("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME"),
-    "transaction": ("BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"),
-    "other": (
-        "ANALYZE", "CALL", "CHECK", "CHECKSUM", "DEALLOCATE", "DESC", "DESCRIBE", "DO", "EXECUTE", "EXPLAIN", "FLUSH",
-        "GRANT", "HANDLER", "HELP", "KILL", "LOCK", "OPTIMIZE", "PREPARE", "REPAIR", "RESET", "REVOKE", "SET", "SHOW",
-        "SHUTDOWN", "UNLOCK", "USE", "XA",
-    ),
-}  # fmt: skip
-KINDS = tuple(_KEYWORDS)
-#: Leading keywords that are counted under another name.
-_COUNTED_AS = {"WITH": "select", "(": "select", "TABLE": "select", "VALUES": "select", "START": "begin"}
-#: The counter for unknown keywords, so that client input cannot create status variables.
-_UNKNOWN = "Com_unknown"
-_COUNTERS = {verb: f"Com_{_COUNTED_AS.get(verb, verb.lower())}" for verbs in _KEYWORDS.values() for verb in verbs}
-COUNTER_NAMES = frozenset(_COUNTERS.values())
-_KIND_OF = {_COUNTERS[verb]: kind for kind, verbs in _KEYWORDS.items() for verb in verbs}
+KINDS = get_args(Group)
+_COUNTERS = {keyword: kind.counter or f"Com_{keyword.lower()}" for keyword, kind in BY_KEYWORD.items()}
+COUNTER_NAMES = frozenset(_COUNTERS.values()) - {UNKNOWN_COUNTER}
+_KIND_OF = {_COUNTERS[keyword]: kind.group for keyword, kind in BY_KEYWORD.items()}
 
 
 def counter_of(keyword: str) -> str:
     """Return the status variable that counts statements starting with `keyword` (upper case)."""
-    return _COUNTERS.get(keyword, _UNKNOWN)
-
-
-def is_known_keyword(keyword: str) -> bool:
-    """Return True if a statement can start with `keyword` (upper case)."""
-    return keyword in _COUNTERS or keyword in ("GET", "SIGNAL", "RESIGNAL")
+    return _COUNTERS.get(keyword, UNKNOWN_COUNTER)
 
 
 def kind_of(counter: str) -> str:

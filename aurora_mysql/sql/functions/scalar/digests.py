@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.context.statistics.statement_stats import is_known_keyword
 from aurora_mysql.sql.functions.parameters import STRING
 from aurora_mysql.sql.functions.registry import builtin, unbounded_length
 from aurora_mysql.sql.parse.grammar.statements import check_parameters, check_text
+from aurora_mysql.sql.parse.statement_kinds import BY_KEYWORD, Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.digest import MAX_SCANNED_CHARS, Digest, compute_digest
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, split
 from aurora_mysql.sql.type_rules import types
+
+_DIGESTED = BY_KEYWORD.keys() - list_keywords(Trait.NO_DIGEST)
 
 
 def _check_syntax(sql: str) -> None:
@@ -18,7 +20,7 @@ def _check_syntax(sql: str) -> None:
     if not statements:
         raise mysql_error(1065)
     statement = statements[-1]
-    if len(statements) > 1 or not is_known_keyword(statement.type):
+    if len(statements) > 1 or statement.type not in _DIGESTED:
         raise mysql_error(1064, statement.text[:80], 1)
     check_parameters(statement)
     if statement.type in PARAMETERIZED_STATEMENTS:

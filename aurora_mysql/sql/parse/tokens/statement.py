@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from decimal import Decimal
 
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
 from aurora_mysql.sql.parse.tokens.literal_lists import try_read_list
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher
@@ -391,6 +392,4 @@ def query_for_value(expression: str, *, ansi_quotes: bool) -> Statement:
 
 
 #: Statement types whose literals are extracted and whose plans are cached.
-PARAMETERIZED_STATEMENTS = frozenset(
-    ("SELECT", "WITH", "(", "VALUES", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE")
-)
+PARAMETERIZED_STATEMENTS = list_keywords(Trait.QUERY | Trait.ROW_WRITE)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 
 #: Seconds per INTERVAL unit. Months, quarters and years have fixed lengths.
@@ -21,15 +21,13 @@ _UNITS_S = {
 }
 
 
-def plan_alter_system(text: str, plan_ctx: PlanContext) -> Plan:
+def plan_alter_system(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan ``CRASH [INSTANCE | DISPATCHER | NODE]`` or ``SIMULATE n PERCENT fault FOR INTERVAL n unit``.
 
     The fault is one of:
         DISK {FAILURE | CONGESTION BETWEEN a AND b MILLISECONDS} [IN DISK i | NODE i]
         READ REPLICA FAILURE [TO ALL | TO "name"]
     """
-    cur = TokenCursor(tokenize(text), text)
-    cur.expect_word("ALTER", "SYSTEM")
     plan_ctx.require("SUPER")
     if cur.accept_word("CRASH"):
         cur.accept_any("INSTANCE", "DISPATCHER", "NODE")  # one process is all three

@@ -176,13 +176,14 @@ async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) 
     return [*duplicates, *(f"Memory and DuckDB differ at key {key}" for key in differing)]
 
 
-def plan_maintenance(keyword: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan ANALYZE, OPTIMIZE, CHECK or REPAIR TABLE.
 
     The storage needs no maintenance, so these commit the open transaction and look up the tables. ANALYZE and OPTIMIZE
     also update the statistics. CHECK ... EXTENDED looks for duplicates in unique keys and compares the row store with
     DuckDB.
     """
+    keyword = cur.tokens[0].upper
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
     if not cur.accept_any("TABLE", "TABLES"):
         raise cur.syntax_error()

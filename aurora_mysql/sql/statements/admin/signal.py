@@ -4,20 +4,19 @@ from __future__ import annotations
 
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.parser import BodyParser
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 
-KEYWORDS = frozenset(("SIGNAL", "RESIGNAL", "GET"))
 
-
-def plan_diagnostics_statement(text: str, plan_ctx: PlanContext) -> Plan:
-    """Plan a statement that starts with one of :data:`KEYWORDS`.
+def plan_diagnostics(statement: Statement, plan_ctx: PlanContext) -> Plan:
+    """Plan SIGNAL, RESIGNAL or GET DIAGNOSTICS.
 
     Raises:
         MySQLError: 1064, 1327 for a reference to a local variable, 1646.
     """
-    body = BodyParser(text.rstrip("; "), "PROCEDURE", [], ansi_quotes=plan_ctx.settings.ansi_quotes).parse()
+    body = BodyParser(statement.text.rstrip("; "), "PROCEDURE", [], ansi_quotes=plan_ctx.settings.ansi_quotes).parse()
 
     async def run(ctx: SessionContext) -> None:
         assert plan_ctx.services.run_inner is not None

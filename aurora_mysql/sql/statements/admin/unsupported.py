@@ -5,14 +5,14 @@ Each behaves as in a MySQL server where the feature is unused or unavailable, or
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_for_read
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.trees import make_table_node
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
@@ -31,7 +31,7 @@ def _plan_empty_result(columns: Sequence[tuple[str, ColumnType]]) -> Plan:
     return ActionPlan(run, columns=result_columns)
 
 
-def _help(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_help(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan HELP as if the help tables were empty, so clients report that nothing was found."""
     if cur.accept_string() is None:
         cur.expect_ident_or_keyword()
@@ -39,7 +39,7 @@ def _help(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return _plan_empty_result([("name", _NAME), ("is_it_category", ColumnType("varchar", 1))])
 
 
-def _handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def refuse_handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Reject HANDLER, as MySQL does for storage engines that don't support it."""
     database, name = cur.expect_name()
     if not cur.accept_any("OPEN"):
@@ -48,7 +48,7 @@ def _handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     raise mysql_error(1031, name)
 
 
-def _shutdown(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_shutdown(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("SHUTDOWN")
 
@@ -58,28 +58,20 @@ def _shutdown(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run)
 
 
-def _restart(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def refuse_restart(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     raise mysql_error(3707)
 
 
-_PLANNERS: dict[str, Callable[[TokenCursor, PlanContext], Plan]] = {
-    "HELP": _help, "HANDLER": _handler, "SHUTDOWN": _shutdown, "RESTART": _restart,
-}  # fmt: skip
-_REFUSED = frozenset(("IMPORT", "CHANGE", "CLONE", "INSTALL", "UNINSTALL", "BINLOG", "CACHE", "PURGE", "STOP"))
-#: Leading keywords of the statements that this module handles.
-KEYWORDS = _REFUSED | _PLANNERS.keys()
+def refuse_resource_groups(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    raise unsupported("resource groups")
 
 
-def plan_unsupported(keyword: str, text: str, plan_ctx: PlanContext) -> Plan:
-    """Plan a statement that starts with one of :data:`KEYWORDS`.
+def refuse_kind(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Raise 1235 with the words that identified the statement."""
+    raise unsupported(" ".join(token.upper for token in cur.tokens[: cur.position]))
 
-    Raises:
-        MySQLError: 1235 for an unsupported statement; 1031, 1109 or 3707 as in MySQL.
-    """
-    cur = TokenCursor(tokenize(text), text)
-    cur.next()
-    planner = _PLANNERS.get(keyword)
-    if planner is None:
-        raise unsupported(" ".join(text.upper().split()[:2]))
-    return planner(cur, plan_ctx)
+
+def refuse_statement(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Raise 1235 with the statement's first two words."""
+    raise unsupported(" ".join(cur.sql.upper().split()[:2]))

@@ -1,4 +1,4 @@
-"""Route a statement to its planner."""
+"""Parse a query or a write, also one under EXPLAIN, and pass its tree to its planner."""
 
 from __future__ import annotations
 
@@ -16,14 +16,9 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.parse.tokens.lexer import syntax_error
+from aurora_mysql.sql.parse.statement_kinds import MAX_KEYWORD_LENGTH, QUERY_TYPES
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, STORED_VALUE, Statement, split
-from aurora_mysql.sql.statements.admin import signal
-from aurora_mysql.sql.statements.admin import unsupported as unsupported_sql
-from aurora_mysql.sql.statements.admin.dispatch import plan_admin
-from aurora_mysql.sql.statements.admin.fault_injection import plan_alter_system
-from aurora_mysql.sql.statements.ddl.dispatch import plan_ddl
-from aurora_mysql.sql.statements.ddl.programs.routines import plan_routine
 from aurora_mysql.sql.statements.dispatch.hex_literals import restore_hex_literals
 from aurora_mysql.sql.statements.dispatch.session_rewrites import (
     apply_auto_is_null,
@@ -31,7 +26,6 @@ from aurora_mysql.sql.statements.dispatch.session_rewrites import (
     remove_default_escapes,
 )
 from aurora_mysql.sql.statements.dml.delete import plan_delete
-from aurora_mysql.sql.statements.dml.files.load_data import plan_load_data
 from aurora_mysql.sql.statements.dml.files.outfile import is_export, plan_export
 from aurora_mysql.sql.statements.dml.insert import plan_insert
 from aurora_mysql.sql.statements.dml.literal_bytes import mark_literal_charset, wrap_insert
@@ -41,23 +35,11 @@ from aurora_mysql.sql.statements.dml.table_aliases import make_aliases_distinct
 from aurora_mysql.sql.statements.dml.target_check import refuse_read_target
 from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import rewrite_view_write
-from aurora_mysql.sql.statements.replication.dispatch import try_plan_replication
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
-from aurora_mysql.sql.statements.show.statements import plan_show
+from aurora_mysql.sql.statements.show.statements import plan_describe
 
-_QUERIES = frozenset(("SELECT", "WITH", "(", "VALUES", "TABLE"))
-_SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
-_OTHER_OBJECTS = frozenset(
-    ("USER", "ROLE", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "INSTANCE", "LOGFILE",
-     "RESOURCE")
-)  # fmt: skip
-_PROGRAMS = frozenset(("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"))
-#: Maximum tokens before the object type: OR REPLACE ALGORITHM = x DEFINER = u @h SQL SECURITY x.
-_MAX_OPTION_TOKENS = 14
-#: Longer tokens cannot be keywords. They are literals, possibly of many megabytes.
-_MAX_KEYWORD_LENGTH = 64
 #: A statement that doesn't match has no subquery that assigns variables or locks rows.
 _ASSIGNS_OR_LOCKS = re.compile(" (?::=|FOR|LOCK) ", re.IGNORECASE)
 _HINTS = re.compile(" (?:USE|FORCE|IGNORE) ", re.IGNORECASE)
@@ -65,7 +47,7 @@ _HINTS = re.compile(" (?:USE|FORCE|IGNORE) ", re.IGNORECASE)
 
 def plan_parameterized(shape: Fingerprint, statement: Statement, plan_ctx: PlanContext) -> Plan:
     """Plan a parameterized statement. Afterwards `plan_ctx.pinned_params` lists the literals it depends on."""
-    if statement.type in _QUERIES and is_export(statement):
+    if statement.type in QUERY_TYPES and is_export(statement):
         return plan_export(statement, plan_ctx)
     tree = _parse(shape, statement.text, plan_ctx)
     if plan_ctx.has_non_utf8_literals:
@@ -112,61 +94,16 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
         plan = planner(tree, plan_ctx)
         plan = plan if write is None else write.finish(plan, plan_ctx)
         return wrap_insert(plan, plan_ctx.settings.character_set_connection) if plan_ctx.has_non_utf8_literals else plan
-    if statement.type not in _QUERIES:
+    if statement.type not in QUERY_TYPES:
         raise mysql_error(1064, statement.text[:80], 1)
     apply_select_limit(tree, plan_ctx)
     unwrap(tree).meta[RETURNED] = not plan_ctx.stores_values
     return plan_select(tree, plan_ctx)
 
 
-def plan_text(statement: Statement, plan_ctx: PlanContext) -> Plan:
-    """Plan a statement that has a hand-written parser.
-
-    Raises:
-        MySQLError: 1064 for an unknown statement, 1235 for an unsupported one.
-    """
-    keyword = statement.type
-    words = [token.upper() if len(token) <= _MAX_KEYWORD_LENGTH else token for token in statement.tokens[:8]]
-    text = statement.text
-    if (plan := try_plan_replication(words, text, plan_ctx)) is not None:
-        return plan
-    if keyword in ("SHOW", "DESCRIBE", "DESC", "EXPLAIN"):
-        return _plan_show(words, statement, plan_ctx)
-    if words[:2] == ["ALTER", "SYSTEM"]:
-        return plan_alter_system(text, plan_ctx)
-    if keyword in ("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME"):
-        kind = _object_kind(statement.tokens)
-        if keyword == "TRUNCATE" or kind in _SCHEMA_OBJECTS:
-            return plan_ddl(text, plan_ctx)
-        if kind in _PROGRAMS:
-            return plan_routine(text, plan_ctx)
-        if not kind:
-            raise syntax_error(text, len(text) - len(text[len(keyword) :].lstrip()))
-        if kind not in ("USER", "ROLE") and words[:2] != ["ALTER", "INSTANCE"]:
-            raise unsupported(" ".join(words[:2]))
-    if words[:2] == ["LOAD", "INDEX"]:
-        raise unsupported("LOAD INDEX")
-    if keyword == "LOAD":
-        return plan_load_data(text, plan_ctx)
-    if keyword in signal.KEYWORDS:
-        return signal.plan_diagnostics_statement(text, plan_ctx)
-    if keyword in unsupported_sql.KEYWORDS:
-        return unsupported_sql.plan_unsupported(keyword, text, plan_ctx)
-    return plan_admin(text, plan_ctx)
-
-
-def _object_kind(tokens: list[str]) -> str:
-    """Return the object type of a CREATE, ALTER, DROP or RENAME, skipping options such as DEFINER, or '' if unknown."""
-    for token in tokens[1:_MAX_OPTION_TOKENS]:
-        word = token.upper()
-        if word in _SCHEMA_OBJECTS or word in _OTHER_OBJECTS:
-            return word
-    return ""
-
-
-def _plan_show(words: list[str], statement: Statement, plan_ctx: PlanContext) -> Plan:
-    if statement.type == "SHOW":
-        return plan_show(statement.text, plan_ctx)
+def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
+    """Plan EXPLAIN, DESCRIBE or DESC of a statement or a table."""
+    words = [token.upper() if len(token) <= MAX_KEYWORD_LENGTH else token for token in statement.tokens[:8]]
     if words[1:3] == ["FOR", "CONNECTION"]:
         raise unsupported("EXPLAIN FOR CONNECTION")
     at, form, analyze = 1, plan_ctx.ctx.get_variable("explain_format"), False
@@ -175,13 +112,13 @@ def _plan_show(words: list[str], statement: Statement, plan_ctx: PlanContext) ->
     if len(words) > at + 2 and words[at] == "FORMAT" and words[at + 1] == "=":
         form, at = words[at + 2].strip("'\""), at + 3
     if len(words) <= at or words[at] not in PARAMETERIZED_STATEMENTS:
-        return plan_show(statement.text, plan_ctx)
+        return plan_describe(TokenCursor.from_sql(statement.text), plan_ctx)
     if form not in ("TRADITIONAL", "TREE", "JSON"):
         raise mysql_error(1791, form)
     inner = split(" ".join(statement.tokens[at:]))[0]
     shape = parameterize(inner)
     plan_ctx.params = shape.params
-    if words[at] not in _QUERIES:
+    if words[at] not in QUERY_TYPES:
         if analyze:
             raise unsupported(f"EXPLAIN ANALYZE {words[at]}")
         plan_parameterized(shape, inner, plan_ctx)
@@ -191,6 +128,3 @@ def _plan_show(words: list[str], statement: Statement, plan_ctx: PlanContext) ->
     plan = plan_explain(tree, plan_ctx, form=form, analyze=analyze)
     check_explain(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs)
     return plan
-
-
-__all__ = ["PARAMETERIZED_STATEMENTS", "plan_parameterized", "plan_text"]

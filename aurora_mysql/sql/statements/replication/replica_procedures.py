@@ -14,6 +14,8 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, ReplicaState, Until
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.statements.admin import rds_procedures
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
 from aurora_mysql.sql.statements.replication.replica_changes import change_source, get_control, reset_source
@@ -137,3 +139,15 @@ PROCEDURES: dict[str, Callable[[list[str], PlanContext], Plan]] = {
     for name, definition in _DEFINITIONS.items()
     for spelling in (name, name.replace("source", "master"))
 }
+
+
+def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan the tokens after CALL for a built-in procedure. `rds_procedures` has those that are not in this module."""
+    start = cur.position
+    database, name = cur.expect_name()
+    planner = PROCEDURES.get(name.lower())
+    if planner is None or (database or plan_ctx.database).lower() != "mysql":
+        cur.position = start
+        return rds_procedures.plan_call(cur, plan_ctx)
+    plan_ctx.require(*rds_procedures.execute_privilege(name))
+    return planner(rds_procedures.parse_arguments(name.lower(), cur), plan_ctx)

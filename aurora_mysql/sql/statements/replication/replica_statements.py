@@ -102,7 +102,7 @@ def _plan_action(
     return ActionPlan(lambda ctx: act(get_control(plan_ctx.services), ctx), schema=True)
 
 
-def _plan_change_source(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_change_source(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_word("TO")
     options = _parse_options(cur)
     _parse_end(cur)
@@ -135,7 +135,7 @@ _FILTERS: dict[str, _Parser] = {
 }  # fmt: skip
 
 
-def _plan_change_filter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_change_filter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def parse_rule() -> tuple[str, tuple[Any, ...]]:
         name = cur.expect_any(*_FILTERS)
         cur.expect_op("=")
@@ -167,7 +167,7 @@ def _parse_until(cur: TokenCursor) -> Until:
     return Until(options["log_file"], options["log_pos"])
 
 
-def _plan_start(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_start(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if any(token.upper in ("USER", "PASSWORD", "DEFAULT_AUTH", "PLUGIN_DIR") for token in cur.tokens):
         raise unsupported("credentials in START REPLICA; use CHANGE REPLICATION SOURCE TO")
     if "SQL_THREAD" not in _parse_threads(cur):
@@ -177,7 +177,7 @@ def _plan_start(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return _plan_action(plan_ctx, lambda control, ctx: control.start_replication(ctx, until))
 
 
-def _plan_stop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_stop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     threads = _parse_threads(cur)
     _parse_end(cur)
 
@@ -189,28 +189,13 @@ def _plan_stop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return _plan_action(plan_ctx, stop)
 
 
-def _plan_reset(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_reset(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     reset = reset_source if cur.accept_word("ALL") else reset_position
     _parse_end(cur)
     return _plan_action(plan_ctx, lambda control, ctx: control.change(ctx, reset), "RELOAD")
 
 
-def _plan_show(cur: TokenCursor, plan_ctx: PlanContext, *, has_old_names: bool) -> Plan:
+def plan_show_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     _parse_end(cur)
     plan_ctx.require("REPLICATION CLIENT")
-    return plan_status(plan_ctx.services, has_old_names=has_old_names)
-
-
-PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext], Plan]] = {
-    ("CHANGE", "REPLICATION", "SOURCE"): _plan_change_source,
-    ("CHANGE", "MASTER"): _plan_change_source,
-    ("CHANGE", "REPLICATION", "FILTER"): _plan_change_filter,
-    ("START", "REPLICA"): _plan_start,
-    ("START", "SLAVE"): _plan_start,
-    ("STOP", "REPLICA"): _plan_stop,
-    ("STOP", "SLAVE"): _plan_stop,
-    ("RESET", "REPLICA"): _plan_reset,
-    ("RESET", "SLAVE"): _plan_reset,
-    ("SHOW", "REPLICA", "STATUS"): partial(_plan_show, has_old_names=False),
-    ("SHOW", "SLAVE", "STATUS"): partial(_plan_show, has_old_names=True),
-}
+    return plan_status(plan_ctx.services, has_old_names=cur.tokens[1].upper == "SLAVE")

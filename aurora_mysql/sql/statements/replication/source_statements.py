@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import aclosing
-from functools import partial
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error
@@ -26,7 +25,7 @@ def _define_columns(names: str) -> list[ResultColumn]:
     return [from_type(name, number if name.lower() in _NUMBERS else text) for name in names.split()]
 
 
-def _plan_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_show_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("REPLICATION CLIENT")
     services = plan_ctx.services
@@ -41,7 +40,7 @@ def _plan_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run, columns=columns)
 
 
-def _plan_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_show_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("REPLICATION CLIENT")
     columns = _define_columns("Log_name File_size Encrypted")
@@ -55,7 +54,7 @@ def _plan_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run, columns=columns)
 
 
-def _plan_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     file = cur.expect_string() if cur.accept_word("IN") else ""
     position = cur.expect_integer() if cur.accept_word("FROM") else 0
     offset, count = _parse_limit(cur)
@@ -90,9 +89,11 @@ def _parse_limit(cur: TokenCursor) -> tuple[int, int]:
     return cur.expect_integer() if cur.accept_word("OFFSET") else 0, first
 
 
-def _plan_replicas(headings: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_show_replicas(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("REPLICATION SLAVE")
+    is_old = cur.tokens[1].upper == "SLAVE"
+    headings = "Server_id Host Port Master_id Slave_UUID" if is_old else "Server_Id Host Port Source_Id Replica_UUID"
     services, columns = plan_ctx.services, _define_columns(headings)
 
     async def run(ctx: SessionContext) -> Result:
@@ -107,7 +108,7 @@ def _plan_replicas(headings: str, cur: TokenCursor, plan_ctx: PlanContext) -> Pl
     return ActionPlan(run, columns=columns)
 
 
-def _plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     plan_ctx.require("BINLOG_ADMIN")
     services, to_file, before = plan_ctx.services, None, ""
     if cur.expect_any("TO", "BEFORE") == "TO":
@@ -128,16 +129,3 @@ def _plan_purge(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             await binlog.purge(ctx, to_file=to_file, before_us=int(before_s * 1_000_000))
 
     return ActionPlan(run)
-
-
-PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext], Plan]] = {
-    ("SHOW", "MASTER", "STATUS"): _plan_status,
-    ("SHOW", "BINARY", "LOG", "STATUS"): _plan_status,
-    ("SHOW", "BINARY", "LOGS"): _plan_files,
-    ("SHOW", "MASTER", "LOGS"): _plan_files,
-    ("SHOW", "BINLOG", "EVENTS"): _plan_events,
-    ("SHOW", "REPLICAS"): partial(_plan_replicas, "Server_Id Host Port Source_Id Replica_UUID"),
-    ("SHOW", "SLAVE", "HOSTS"): partial(_plan_replicas, "Server_id Host Port Master_id Slave_UUID"),
-    ("PURGE", "BINARY", "LOGS"): _plan_purge,
-    ("PURGE", "MASTER", "LOGS"): _plan_purge,
-}

@@ -41,12 +41,8 @@ _AFTER_SCOPE = ("VARIABLES", "STATUS")
 _AFTER_FULL = ("TABLES", "COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS", "PROCESSLIST", "TRIGGERS")
 
 
-def plan_show(source: str, plan_ctx: PlanContext) -> Plan:
-    """Plan SHOW ..., DESCRIBE, DESC or EXPLAIN of a table."""
-    cur = TokenCursor.from_sql(source)
-    if cur.accept_any("DESCRIBE", "DESC", "EXPLAIN"):
-        return _describe(cur, plan_ctx)
-    cur.expect_word("SHOW")
+def plan_show(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan the tokens after SHOW."""
     full = cur.accept_word("FULL")
     extended = cur.accept_word("EXTENDED")
     full = full or cur.accept_word("FULL")
@@ -84,7 +80,9 @@ def plan_show(source: str, plan_ctx: PlanContext) -> Plan:
     raise cur.syntax_error()
 
 
-def _describe(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+def plan_describe(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan DESCRIBE, DESC or EXPLAIN of a table."""
+    cur.expect_any("DESCRIBE", "DESC", "EXPLAIN")
     name = cur.expect_name()
     pattern = None
     if not cur.at_end and not cur.peek_op(";"):

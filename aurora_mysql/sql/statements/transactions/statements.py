@@ -13,6 +13,7 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.statement_kinds import Trait, find_kind, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok
@@ -21,7 +22,7 @@ from aurora_mysql.sql.statements.transactions import table_locks
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
 
-KEYWORDS = frozenset(("BEGIN", "START", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "LOCK", "UNLOCK"))
+KEYWORDS = list_keywords(Trait.TRANSACTION_CONTROL)
 
 _IN_TRANS = 1
 _IN_TRANS_READONLY = _IN_TRANS | 8192
@@ -281,10 +282,8 @@ _SCOPES = ("SESSION", "LOCAL", "GLOBAL")
 
 
 def is_transaction_control(statement: Statement) -> bool:
-    """Return True for the statements that start with one of :data:`KEYWORDS`, except START REPLICA."""
-    if statement.type == "START":
-        return "".join(statement.tokens[1:2]).upper() not in ("REPLICA", "SLAVE")
-    return statement.type in KEYWORDS
+    """Return True if a statement starts with one of :data:`KEYWORDS` and, unlike START REPLICA, has no planner."""
+    return statement.type in KEYWORDS and not find_kind(statement.type, statement.tokens)[0].planner
 
 
 def sets_transaction(statement: Statement) -> bool:

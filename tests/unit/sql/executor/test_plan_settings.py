@@ -17,8 +17,8 @@ from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS
 from aurora_mysql.sql.result import ResultSet
-from aurora_mysql.sql.statements.dispatch.statements import PARAMETERIZED_STATEMENTS
 from tests.rig import golden
 from tests.rig.case_file import read
 from tests.support.schema_session import SchemaSession, with_session

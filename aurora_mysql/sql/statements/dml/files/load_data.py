@@ -25,6 +25,7 @@ from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated
@@ -69,13 +70,13 @@ class _LoadStatement:
     s3_kind: str | None = None
 
 
-def plan_load_data(text: str, plan_ctx: PlanContext) -> Plan:
+def plan_load_data(statement: Statement, plan_ctx: PlanContext) -> Plan:
     """Plan LOAD DATA [LOCAL] INFILE or LOAD DATA FROM S3.
 
     Raises:
         MySQLError: 1064, 1146, 1054, 1083, 1115; 1235 for fixed-width fields, PARTITION and LOAD XML.
     """
-    load = _parse(text, plan_ctx)
+    load = _parse(statement.text, plan_ctx)
     table = load.table
     written = {
         column.name for column in (*load.fields, *(c for c, _ in load.assignments)) if isinstance(column, Column)

@@ -10,28 +10,61 @@ from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock,
 from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
 from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_parts
-from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.statements.ddl import databases, tables
 from aurora_mysql.sql.statements.ddl.alter import alter_table
 from aurora_mysql.sql.statements.ddl.plan import Action, DdlPlan
+from aurora_mysql.sql.statements.ddl.programs.routines import plan_routine
 from aurora_mysql.sql.statements.ddl.temporary import create_temporary, drop_temporary
 from aurora_mysql.sql.statements.ddl.truncate_digests import DIGEST_TABLE, TruncateDigestsPlan
 from aurora_mysql.sql.statements.ddl.views import plan_create_view, plan_drop_view
 
-_OTHER_OBJECTS = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
-             "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
+_SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
+_OTHER_OBJECTS = frozenset(
+    ("USER", "ROLE", "TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "INSTANCE", "LOGFILE",
+     "RESOURCE")
+)  # fmt: skip
+_PROGRAMS = frozenset(("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"))
+#: Maximum tokens before the object type: OR REPLACE ALGORITHM = x DEFINER = u @h SQL SECURITY x.
+_MAX_OPTION_TOKENS = 14
+_UNSUPPORTED = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
+                "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
 
 #: Maximum length of a token in a definition. No valid column default is longer in any notation.
 _MAX_LITERAL_LENGTH = 1 << 18
 
 
-def plan_ddl(text: str, plan_ctx: PlanContext) -> Plan:
-    """Plan CREATE, ALTER, DROP, TRUNCATE or RENAME of databases, tables, indexes and views.
+def plan_ddl(statement: Statement, plan_ctx: PlanContext) -> Plan:
+    """Plan CREATE, ALTER, DROP, TRUNCATE or RENAME of databases, tables, indexes, views and stored programs.
 
     Raises:
         MySQLError: 1064, 1235, and errors in the definition.
     """
+    text, kind = statement.text, _find_object_kind(statement.tokens)
+    if statement.type == "TRUNCATE" or kind in _SCHEMA_OBJECTS:
+        return plan_schema_change(text, plan_ctx)
+    if kind in _PROGRAMS:
+        return plan_routine(text, plan_ctx)
+    if not kind:
+        raise syntax_error(text, len(text) - len(text[len(statement.type) :].lstrip()))
+    if kind in ("USER", "ROLE"):
+        raise syntax_error(text, 0)  # the valid forms have their own planners
+    raise unsupported(" ".join(statement.tokens[:2]).upper())
+
+
+def _find_object_kind(tokens: list[str]) -> str:
+    """Return the object type of a CREATE, ALTER, DROP or RENAME, skipping options such as DEFINER, or '' if unknown."""
+    for token in tokens[1:_MAX_OPTION_TOKENS]:
+        word = token.upper()
+        if word in _SCHEMA_OBJECTS or word in _OTHER_OBJECTS:
+            return word
+    return ""
+
+
+def plan_schema_change(text: str, plan_ctx: PlanContext) -> Plan:
+    """Plan a statement about databases, tables, indexes or views."""
     cur = TokenCursor.from_sql(text)
     if any([token.end - token.start > _MAX_LITERAL_LENGTH for token in cur.tokens]):
         raise mysql_error(3170, _MAX_LITERAL_LENGTH, "a literal of a definition", "Every instance keeps it in memory.")
@@ -132,7 +165,7 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         alter.add("add key", key=index)
         plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
         return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
-    if cur.peek_any(*_OTHER_OBJECTS):
+    if cur.peek_any(*_UNSUPPORTED):
         raise unsupported(f"CREATE {cur.next().upper}")
     raise cur.syntax_error()
 
@@ -193,7 +226,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return DdlPlan(plan_ctx, lambda run: alter_table(run, spec))
     if cur.peek_any("ALGORITHM", "DEFINER", "SQL", "VIEW"):
         return plan_create_view(cur, plan_ctx, alter=True)
-    if cur.peek_any(*_OTHER_OBJECTS):
+    if cur.peek_any(*_UNSUPPORTED):
         raise unsupported(f"ALTER {cur.next().upper}")
     raise cur.syntax_error()
 
@@ -229,6 +262,6 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         alter.add("drop key", name=name)
         plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
         return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
-    if cur.peek_any(*_OTHER_OBJECTS):
+    if cur.peek_any(*_UNSUPPORTED):
         raise unsupported(f"DROP {cur.next().upper}")
     raise cur.syntax_error()
