@@ -12,6 +12,14 @@ from typing import Any
 Node = dict[str, Any]
 
 SELECT, UPDATE, INSERT, DELETE = 1, 2, 3, 4
+#: RTEKind.
+RTE_RELATION, RTE_SUBQUERY, RTE_FUNCTION, RTE_VALUES, RTE_CTE = 0, 1, 3, 5, 6
+#: SubLinkType.
+EXISTS, ALL, ANY, ROW_COMPARISON, SCALAR, ARRAY = 0, 1, 2, 3, 4, 6
+#: ParamKind.
+CLIENT_PARAM, COLUMN_PARAM, ASSIGNMENT_PARAM = 0, 2, 3
+#: LimitOption.
+WITH_TIES = 1
 
 _TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)+", re.DOTALL)
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)

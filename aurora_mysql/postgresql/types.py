@@ -13,6 +13,13 @@ INTEGERS = frozenset((INT2, INT4, INT8))
 FLOATS = frozenset((FLOAT4, FLOAT8))
 STRINGS = frozenset((TEXT, VARCHAR, BPCHAR, NAME))
 DATETIMES = frozenset((DATE, TIMESTAMP, TIMESTAMPTZ))
+#: The families of comparable types, in which the signatures of the function table are written.
+FAMILIES = {
+    **dict.fromkeys(INTEGERS, "int"),
+    **dict.fromkeys((TEXT, VARCHAR, UNKNOWN), "text"),
+    BOOL: "bool", NUMERIC: "numeric", FLOAT4: "real", FLOAT8: "double", BPCHAR: "char", BYTEA: "bytea", UUID: "uuid",
+    DATE: "date", TIMESTAMP: "timestamp", TIMESTAMPTZ: "timestamptz", JSON: "json", JSONB: "jsonb",
+}  # fmt: skip
 
 #: The modifiers of char, varchar and numeric include the size of a value's header.
 HEADER_BYTES = 4

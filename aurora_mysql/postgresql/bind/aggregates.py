@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.postgresql.bind.comparisons import NULL, TRUE, make_sort_key
-from aurora_mysql.postgresql.bind.scope import Scope
+from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.bind.values import cast
 from aurora_mysql.postgresql.tree import Node
@@ -15,14 +15,14 @@ from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 _EXTREMES = {"min": False, "max": True, "bool_and": False, "bool_or": True, "every": False}
 
 
-def bind_aggregate(scope: Scope, node: Node) -> Bound:
+def bind_aggregate(scope: RowScope, node: Node) -> Bound:
     try:
         return _bind(scope, node)
     except NoOpcode:
         raise NeedsDuckDB from None
 
 
-def _bind(scope: Scope, node: Node) -> Bound:
+def _bind(scope: RowScope, node: Node) -> Bound:
     binding, args = scope.binding, scope.bind_all([entry["expr"] for entry in node["args"] or ()])
     name, result = binding.builtins.get_function(node["aggfnoid"]).name, binding.find_type(node["aggtype"])
     if node["agglevelsup"] or node["aggorder"] or node["aggdirectargs"] or len(args) > 1:

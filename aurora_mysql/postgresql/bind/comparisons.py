@@ -10,7 +10,6 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.type_rules import types
 
-OPERATORS = ("=", "<>", "<", "<=", ">", ">=")
 NULL = tree.Constant(types.NULL, value=None)
 FALSE, TRUE = (tree.Constant(types.INT, value=number) for number in (0, 1))
 _STRINGS = ("text", "char", "uuid", "enum")

@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.bind.comparisons import (
     test_membership,
     test_null,
 )
-from aurora_mysql.postgresql.bind.scope import Handler, Scope
+from aurora_mysql.postgresql.bind.scope import Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.translate.conditions import list_operands
 from aurora_mysql.postgresql.tree import Node
@@ -24,41 +24,41 @@ from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.type_rules.types import BOOL
 
 
-def make_condition(scope: Scope, expr: Expr) -> Bound:
+def make_condition(scope: RowScope, expr: Expr) -> Bound:
     return Bound(expr, scope.binding.find_type(types.BOOL))
 
 
-def _bind_logic(scope: Scope, node: Node) -> Bound:
+def _bind_logic(scope: RowScope, node: Node) -> Bound:
     if node["boolop"] == "not":
         return make_condition(scope, negate(scope.bind(node["args"][0]).expr))
     operands = tuple(operand.expr for operand in scope.bind_all(list_operands(node)))
     return make_condition(scope, (tree.And if node["boolop"] == "and" else tree.Or)(BOOL, operands))
 
 
-def _bind_null_test(scope: Scope, node: Node) -> Bound:
+def _bind_null_test(scope: RowScope, node: Node) -> Bound:
     if node["argisrow"]:
         raise NoOpcode
     is_null = test_null(scope.bind(node["arg"]).key)
     return make_condition(scope, negate(is_null) if node["nulltesttype"] else is_null)
 
 
-def _bind_boolean_test(scope: Scope, node: Node) -> Bound:
+def _bind_boolean_test(scope: RowScope, node: Node) -> Bound:
     number, is_negated = divmod(node["booltesttype"], 2)
     test = tree.Comparison(BOOL, (scope.bind(node["arg"]).expr, (TRUE, FALSE, NULL)[number]), operator="<=>")
     return make_condition(scope, negate(test) if is_negated else test)
 
 
-def _bind_equal_pair(scope: Scope, node: Node) -> list[Bound]:
+def _bind_equal_pair(scope: RowScope, node: Node) -> list[Bound]:
     if scope.binding.builtins.operators[node["opno"]] != "=":
         raise NoOpcode
     return scope.bind_all(node["args"])
 
 
-def _bind_distinct(scope: Scope, node: Node) -> Bound:
+def _bind_distinct(scope: RowScope, node: Node) -> Bound:
     return make_condition(scope, negate(compare("<=>", *_bind_equal_pair(scope, node))))
 
 
-def _bind_nullif(scope: Scope, node: Node) -> Bound:
+def _bind_nullif(scope: RowScope, node: Node) -> Bound:
     value, other = _bind_equal_pair(scope, node)
     own = value.type.sql_type
     return Bound(
@@ -66,28 +66,27 @@ def _bind_nullif(scope: Scope, node: Node) -> Bound:
     )
 
 
-def _unify(scope: Scope, type_oid: int, branches: Sequence[Bound]) -> ValueType:
+def _unify(scope: RowScope, type_oid: int, branches: Sequence[Bound]) -> ValueType:
     typmods = {branch.type.typmod for branch in branches if branch.expr is not NULL}
     return scope.binding.find_type(type_oid, typmods.pop() if len(typmods) == 1 else -1)
 
 
-def _bind_coalesce(scope: Scope, node: Node) -> Bound:
+def _bind_coalesce(scope: RowScope, node: Node) -> Bound:
     args = scope.bind_all(node["args"])
     own = _unify(scope, node["coalescetype"], args)
     return Bound(tree.Coalesce(own.sql_type, tuple(arg.expr for arg in args)), own)
 
 
-def _bind_case(scope: Scope, node: Node) -> Bound:
+def _bind_case(scope: RowScope, node: Node) -> Bound:
     subjects = scope.bind_all([node["arg"]] if node["arg"] else [])
-    with scope.using_operands(subjects or scope.operands):
-        conditions = scope.bind_all([branch["expr"] for branch in node["args"]])
+    conditions = scope.with_operands(subjects).bind_all([branch["expr"] for branch in node["args"]])
     results = scope.bind_all([*(branch["result"] for branch in node["args"]), node["defresult"]])
     own, pairs = _unify(scope, node["casetype"], results), zip(conditions, results, strict=False)
     case = tree.Case(own.sql_type, (*(part.expr for pair in pairs for part in pair), results[-1].expr))
     return Bound(tree.Let(own.sql_type, (subjects[0].expr, case)) if subjects else case, own)
 
 
-def _bind_array_comparison(scope: Scope, node: Node) -> Bound:
+def _bind_array_comparison(scope: RowScope, node: Node) -> Bound:
     """Bind IN and NOT IN with a list, and `= ANY` and `<> ALL` with an array that is written out or a parameter."""
     binding, array = scope.binding, node["args"][1]
     if (binding.builtins.operators[node["opno"]], node["useOr"]) not in (("=", True), ("<>", False)):

@@ -1,7 +1,4 @@
-"""The functions, operators and casts that the row executor computes exactly as PostgreSQL does.
-
-An opcode declines the arguments for which it would differ, and those for which PostgreSQL reports an error.
-"""
+"""Bind casts, and the functions and operators that have an opcode in `translate/functions.py`."""
 
 from __future__ import annotations
 
@@ -10,16 +7,18 @@ import struct
 from collections.abc import Sequence
 
 from aurora_mysql.postgresql import types
-from aurora_mysql.postgresql.bind.comparisons import OPERATORS, compare, negate
-from aurora_mysql.postgresql.bind.scope import Binding, Handler, Scope
+from aurora_mysql.postgresql.bind.comparisons import compare, negate
+from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType
 from aurora_mysql.postgresql.bind.values import cast, check_label, convert_time, read_clock
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
+from aurora_mysql.postgresql.translate.comparisons import COMPARISONS
 from aurora_mysql.postgresql.translate.constants import decode_constant
 from aurora_mysql.postgresql.translate.expressions import check_collation
+from aurora_mysql.postgresql.translate.functions import OPCODES
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
+from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.type_rules import types as sql_types
 
 _DAY_US = 86_400_000_000
@@ -28,35 +27,6 @@ _CASTS = ("int2", "int4", "int8", "numeric", "float4", "float8", "text", "varcha
 #: The families whose text the core prints and reads as PostgreSQL does.
 _PRINTED = ("text", "bool", "int", "numeric", "real", "double", "uuid", "enum", "json", "jsonb", *_TIMES)
 _SPACE = tree.Constant(sql_types.STRING, value=" ")
-#: Names, signatures and their opcode.
-_TABLE: list[tuple[str, str, Opcode]] = [
-    ("+", "int int, numeric numeric, double double", {"arithmetic": {"add": "signed"}}),
-    ("-", "int int, numeric numeric, double double", {"arithmetic": {"subtract": "signed"}}),
-    ("*", "int int, numeric numeric", {"arithmetic": {"multiply": "signed"}}),
-    ("*", "double double", {"postgresql": "multiply_floats"}),
-    ("/", "int int", {"arithmetic": {"integer_divide": "signed"}}),
-    ("/", "numeric numeric", {"postgresql": "divide_numerics"}),
-    ("/", "double double", {"postgresql": "divide_floats"}),
-    ("% mod", "int int, numeric numeric", {"arithmetic": "modulo"}),
-    ("-", "int, numeric, real, double", {"arithmetic": "negate"}),
-    ("abs", "int, numeric, real, double", {"arithmetic": {"abs": "signed"}}),
-    ("&", "int int", {"arithmetic": "bit_and"}),
-    ("|", "int int", {"arithmetic": "bit_or"}),
-    ("||", "text text", {"string": "concat"}),
-    ("length char_length", "text, char", {"string": "char_length"}),
-    ("length octet_length", "bytea", {"string": "length"}),
-    ("lower", "text", {"string": "lower"}),
-    ("upper", "text", {"string": "upper"}),
-    ("replace", "text text text", {"string": "replace"}),
-    ("->", "jsonb text", {"postgresql": {"member": False}}),
-    ("->>", "jsonb text", {"postgresql": {"member": True}}),
-]
-_OPCODES = {
-    (name, signature): opcode
-    for names, signatures, opcode in _TABLE
-    for name in names.split()
-    for signature in signatures.split(", ")
-}
 
 
 def generate_uuid(binding: Binding) -> Bound:
@@ -66,7 +36,7 @@ def generate_uuid(binding: Binding) -> Bound:
 
 
 def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
-    opcode = _OPCODES.get((name, " ".join(arg.type.family for arg in args)))
+    opcode = OPCODES.get((name, " ".join(arg.type.family for arg in args)))
     if opcode is None:
         raise NoOpcode
     value = Bound(tree.Call(result.sql_type, tuple(arg.expr for arg in args), opcode=opcode), result)
@@ -120,7 +90,7 @@ def _apply_modifier(value: Bound, target: ValueType, nodes: Sequence[Node]) -> B
     raise NoOpcode
 
 
-def _bind_function(scope: Scope, node: Node) -> Bound:
+def _bind_function(scope: RowScope, node: Node) -> Bound:
     binding, nodes = scope.binding, node["args"] or []
     function, result = binding.builtins.functions.get(node["funcid"]), binding.find_type(node["funcresulttype"])
     name = "" if function is None or node["funcretset"] else function.name
@@ -156,19 +126,19 @@ def _add_interval(binding: Binding, time: Bound, interval: Node, sign: int) -> B
     return Bound(expr, time.type)
 
 
-def _bind_operator(scope: Scope, node: Node) -> Bound:
+def _bind_operator(scope: RowScope, node: Node) -> Bound:
     binding, last = scope.binding, node["args"][-1]
     name, result = binding.builtins.operators[node["opno"]], binding.find_type(node["opresulttype"])
     is_interval = last.get("consttype") == types.INTERVAL and not last["constisnull"]
     if name in ("+", "-") and is_interval and len(node["args"]) == 2:
         return _add_interval(binding, scope.bind(node["args"][0]), last, -1 if name == "-" else 1)
     args = scope.bind_all(node["args"])
-    if name in OPERATORS:
+    if name in COMPARISONS:
         return Bound(compare(name, *args), result)
     return Bound(_match_pattern(name, *args), result) if name.strip("!*") == "~~" else _call(name, args, result)
 
 
-def _bind_relabel(scope: Scope, node: Node) -> Bound:
+def _bind_relabel(scope: RowScope, node: Node) -> Bound:
     value, target = scope.bind(node["arg"]), scope.binding.find_type(node["resulttype"], node["resulttypmod"])
     if value.type.family == "text" and target.family == "char" and target.typmod < 0:
         return Bound(_trim_end(value.expr), target)
@@ -177,7 +147,7 @@ def _bind_relabel(scope: Scope, node: Node) -> Bound:
     return cast(value, value.type if value.type.oid == target.oid else target)
 
 
-def _bind_text_cast(scope: Scope, node: Node) -> Bound:
+def _bind_text_cast(scope: RowScope, node: Node) -> Bound:
     value, target = scope.bind(node["arg"]), scope.binding.find_type(node["resulttype"])
     families = {value.type.family, target.family}
     if not families.issubset(_PRINTED) or ("timestamptz" in families and scope.binding.zone is None):
@@ -185,7 +155,7 @@ def _bind_text_cast(scope: Scope, node: Node) -> Bound:
     return check_label(cast(value, target, {"postgresql": {"recast": [value.type.name, target.name]}}))
 
 
-def _bind_collate(scope: Scope, node: Node) -> Bound:
+def _bind_collate(scope: RowScope, node: Node) -> Bound:
     check_collation(node)
     return scope.bind(node["arg"])
 

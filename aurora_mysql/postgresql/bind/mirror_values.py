@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from aurora_mysql.postgresql.bind.scope import Scope
+from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, make_codec
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.evaluator import Evaluator, TextRows
@@ -34,7 +34,7 @@ class Inputs(list[Value]):
 class MirrorValues:
     """Expressions over `inputs`, which are the parts of them that read rows. Raises NeedsDuckDB."""
 
-    def __init__(self, scope: Scope, nodes: Sequence[Node]) -> None:
+    def __init__(self, scope: RowScope, nodes: Sequence[Node]) -> None:
         self._scope = scope
         self.inputs: list[Bound] = []
         self.nodes: list[Node] = [self._replace_inputs(node, has_operand=False) for node in nodes]
@@ -79,7 +79,7 @@ def make_input(number: int, type_oid: int) -> Node:
     return {"node": "VAR", "varno": 1, "varattno": number, "varlevelsup": 0, "vartype": type_oid}
 
 
-def ask_mirror(scope: Scope, node: Node) -> Bound:
+def ask_mirror(scope: RowScope, node: Node) -> Bound:
     """Bind an expression whose value the program requests for each row. It must have no effects."""
     if node["node"] in _INPUT_NODES or node.get("paramkind"):
         raise NeedsDuckDB

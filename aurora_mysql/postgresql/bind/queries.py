@@ -6,18 +6,19 @@ import datetime as dt
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.bind import conditions, functions, values
 from aurora_mysql.postgresql.bind.aggregates import bind_aggregate
 from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key, negate, test_null
-from aurora_mysql.postgresql.bind.scope import Binding, Handler, Scope
+from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import ALL, ANY, EXISTS, RTE_CTE, RTE_RELATION, RTE_SUBQUERY, SCALAR, WITH_TIES, Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Groups, Join, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Source, TableSource
@@ -29,20 +30,17 @@ _OTHER_FORMS = (
     "hasWindowFuncs", "hasTargetSRFs", "hasDistinctOn", "hasRecursive", "hasModifyingCTE", "groupingSets",
     "setOperations", "rowMarks",
 )  # fmt: skip
-#: RTEKind, JoinType, SubLinkType and LimitOption.
-_RELATION, _SUBQUERY, _CTE = 0, 1, 6
+#: JoinType.
 _INNER, _FULL, _RIGHT = 0, 2, 3
-_EXISTS, _ALL, _ANY, _SCALAR = 0, 1, 2, 4
-_WITH_TIES = 1
 #: This bounds the time of binding, also where CTEs name each other repeatedly.
 _MAX_TABLES = 64
 
 
-def start_binding(statement: Statement, builtins: Builtins, zone: dt.tzinfo | None) -> Scope:
+def start_binding(statement: Statement, builtins: Builtins, zone: dt.tzinfo | None) -> RowScope:
     """Return the scope around a statement, which has no columns."""
     if os.environ.get(DUCKDB_ONLY_VARIABLE):
         raise NeedsDuckDB
-    return Scope(Binding(statement, builtins, zone, _HANDLERS))
+    return RowScope(Binding(statement, builtins, zone, _HANDLERS))
 
 
 def list_targets(query: Node, clause: str = "targetList") -> list[Node]:
@@ -55,7 +53,7 @@ def list_stored(source: TableSource) -> list[Expr]:
     return [ColumnRef(from_column_type(column.type), source=source, position=at) for at, column in columns]
 
 
-def add_row(scope: Scope, index: int, relation_oid: int, row: Sequence[Expr]) -> None:
+def add_row(scope: RowScope, index: int, relation_oid: int, row: Sequence[Expr]) -> None:
     """Have the range table entry at `index` stand for a stored row of a table."""
     relation = scope.binding.statement.schema.relations[relation_oid]
     table = relation.source
@@ -65,14 +63,14 @@ def add_row(scope: Scope, index: int, relation_oid: int, row: Sequence[Expr]) ->
         attribute = relation.attributes[number]
         return values.read_stored(scope.binding, table.columns[attribute.position], attribute, row[attribute.position])
 
-    scope.columns[index] = read
+    scope.columns.update({(index, number): partial(read, number) for number in relation.attributes})
 
 
-def enter_query(parent: Scope, query: Node) -> tuple[Scope, Select]:
+def enter_query(parent: RowScope, query: Node) -> tuple[RowScope, Select]:
     """Bind FROM and WHERE. Return the scope of the other clauses, and the query for :func:`finish_query`."""
-    if any(query.get(name) for name in _OTHER_FORMS) or query["limitOption"] == _WITH_TIES:
+    if any(query.get(name) for name in _OTHER_FORMS) or query["limitOption"] == WITH_TIES:
         raise NeedsDuckDB
-    scope, sources = Scope(parent.binding, query, parent), None
+    scope, sources = parent.enter(query), None
     for item in query["jointree"]["fromlist"] or ():
         added = _bind_item(scope, item)
         sources = added if sources is None else Join(sources, added)
@@ -86,13 +84,13 @@ def _is_ordered(query: tree.Query) -> bool:
     return isinstance(query, Select) and bool(query.order or query.input_order)
 
 
-def finish_query(scope: Scope, select: Select, items: Sequence[Expr]) -> Select:
+def finish_query(scope: RowScope, select: Select, items: Sequence[Expr]) -> Select:
     """Bind the other clauses. `items` must be bound already, because they may have aggregates."""
     query = scope.query
-    targets = {entry.get("ressortgroupref"): entry["expr"] for entry in query["targetList"] or ()}
 
     def bind_keys(name: str) -> Iterator[tuple[Node, Expr]]:
-        return ((one, make_sort_key(scope.bind(targets[one["tleSortGroupRef"]]))) for one in query[name] or ())
+        targets = scope.find_targets(query[name])
+        return ((one, make_sort_key(scope.bind(targets[one["tleSortGroupRef"]]["expr"]))) for one in query[name] or ())
 
     order = tuple(term for clause, key in bind_keys("sortClause") for term in _list_order(scope, clause, key))
     keys, distinct = (
@@ -113,7 +111,7 @@ def finish_query(scope: Scope, select: Select, items: Sequence[Expr]) -> Select:
     )
 
 
-def bind_query(parent: Scope, query: Node) -> tuple[Select, list[Bound]]:
+def bind_query(parent: RowScope, query: Node) -> tuple[Select, list[Bound]]:
     scope, select = enter_query(parent, query)
     try:
         items = scope.bind_all(list_targets(query))
@@ -122,7 +120,7 @@ def bind_query(parent: Scope, query: Node) -> tuple[Select, list[Bound]]:
         raise NeedsDuckDB from None
 
 
-def _list_order(scope: Scope, clause: Node, key: Expr) -> Iterator[OrderTerm]:
+def _list_order(scope: RowScope, clause: Node, key: Expr) -> Iterator[OrderTerm]:
     operator = scope.binding.builtins.operators[clause["sortop"]]
     if operator not in ("<", ">"):
         raise NeedsDuckDB
@@ -133,13 +131,13 @@ def _list_order(scope: Scope, clause: Node, key: Expr) -> Iterator[OrderTerm]:
     yield OrderTerm(key, key, operator == ">")
 
 
-def _may_be_null(scope: Scope, key: Expr) -> bool:
+def _may_be_null(scope: RowScope, key: Expr) -> bool:
     if not isinstance(key, ColumnRef) or not isinstance(key.source, TableSource):
         return True
     return key.source in scope.nullable or key.source.table.columns[key.position].nullable
 
 
-def _bind_count(scope: Scope, node: Node | None) -> Expr | None:
+def _bind_count(scope: RowScope, node: Node | None) -> Expr | None:
     if node is None:
         return None
     if any(find_outer_nodes(node)):
@@ -147,7 +145,7 @@ def _bind_count(scope: Scope, node: Node | None) -> Expr | None:
     return tree.Cast(INT, (scope.bind(node).expr,), opcode={"postgresql": "not_negative"})
 
 
-def _bind_item(scope: Scope, node: Node) -> Join | Source:
+def _bind_item(scope: RowScope, node: Node) -> Join | Source:
     if node["node"] == "JOINEXPR":
         if node["jointype"] == _FULL:
             raise NeedsDuckDB
@@ -156,12 +154,12 @@ def _bind_item(scope: Scope, node: Node) -> Join | Source:
         scope.nullable.update(list_sources(optional) if node["jointype"] != _INNER else ())
         return Join(kept, optional, scope.bind_conditions(node["quals"]), is_outer=node["jointype"] != _INNER)
     index = node["rtindex"]
-    entry = scope.query["rtable"][index - 1]
-    if entry["rtekind"] == _RELATION:
+    entry = scope.get_entry(index)
+    if entry["rtekind"] == RTE_RELATION:
         return _bind_table(scope, index, entry)
-    if entry["rtekind"] == _SUBQUERY:
+    if entry["rtekind"] == RTE_SUBQUERY:
         source, columns = _derive(*bind_query(scope, entry["subquery"]))
-    elif entry["rtekind"] == _CTE:
+    elif entry["rtekind"] == RTE_CTE:
         owner = scope.get_ancestor(entry["ctelevelsup"])
         cte = next(cte for cte in owner.query["cteList"] if cte["ctename"] == entry["ctename"])
         source, columns = _derive(*bind_query(owner, cte["ctequery"]))
@@ -169,11 +167,11 @@ def _bind_item(scope: Scope, node: Node) -> Join | Source:
             raise NeedsDuckDB  # each reference would compute its own values
     else:
         raise NeedsDuckDB
-    scope.columns[index] = lambda number: columns[number - 1]
+    scope.add_columns(index, columns)
     return source
 
 
-def _bind_table(scope: Scope, index: int, entry: Node) -> TableSource:
+def _bind_table(scope: RowScope, index: int, entry: Node) -> TableSource:
     binding = scope.binding
     relation = binding.statement.schema.relations.get(entry["relid"])
     if (
@@ -196,25 +194,24 @@ def _derive(select: Select, items: Sequence[Bound]) -> tuple[DerivedSource, list
     ]
 
 
-def _bind_sublink(scope: Scope, node: Node) -> Bound:
+def _bind_sublink(scope: RowScope, node: Node) -> Bound:
     kind, (select, items) = node["subLinkType"], bind_query(scope, node["subselect"])
-    if kind == _EXISTS:
+    if kind == EXISTS:
         return conditions.make_condition(scope, tree.Exists(BOOL, query=select))
-    if kind == _SCALAR:
+    if kind == SCALAR:
         return Bound(tree.Scalar(items[0].expr.type, query=select), items[0].type)
-    if kind not in (_ALL, _ANY):
+    if kind not in (ALL, ANY):
         raise NeedsDuckDB
     source, columns = _derive(select, items)
-    with scope.using_operands(columns):
-        test = scope.bind(node["testexpr"]).expr
+    test = scope.with_operands(columns).bind(node["testexpr"]).expr
     if VOLATILE in scope.binding.planner.dependencies.find_all((test, select)):
         raise NeedsDuckDB
-    decisive = test if kind == _ANY else negate(test)
+    decisive = test if kind == ANY else negate(test)
     is_found, is_unknown = (
         tree.Exists(BOOL, query=Select(sources=source, where=(one,))) for one in (decisive, test_null(test))
     )
     result = tree.Case(BOOL, (is_found, TRUE, is_unknown, NULL, FALSE))
-    if kind == _ALL:
+    if kind == ALL:
         return conditions.make_condition(scope, negate(result))
     if isinstance(test, tree.Comparison) and test.operator == "=" and test.operands[1] is columns[0].expr:
         searched = tree.InQuery(

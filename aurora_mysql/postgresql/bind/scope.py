@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 
 from aurora_mysql.postgresql.bind.value_types import UNREAD, Bound, NoOpcode, ValueType, find_type
 from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.scope import Scope
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
@@ -20,7 +21,7 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.type_rules import types as sql_types
 
-Handler = Callable[["Scope", Node], Bound]
+Handler = Callable[["RowScope", Node], Bound]
 
 
 @dataclass(eq=False)
@@ -66,32 +67,24 @@ class Binding:
         return compile_query(query, self.planner, count, zone, locks=locks, has_packed_lists=True)
 
 
-@dataclass(eq=False)
-class Scope:
-    """One query level.
+@dataclass(frozen=True, eq=False)
+class RowScope(Scope[Bound]):
+    """This scope collects the sources and aggregates of a query level for the row executor.
 
     Attributes:
-        columns: by range table index, the function that binds a column by its attribute number.
         nullable: the sources on the optional side of an outer join.
-        operands: the operand of the enclosing CASE, or the columns that a subquery's comparison refers to.
     """
 
     binding: Binding
-    query: Node = field(default_factory=dict)
-    parent: Scope | None = None
-    columns: dict[int, Callable[[int], Bound]] = field(default_factory=dict)
     tables: dict[int, TableSource] = field(default_factory=dict)
     nullable: set[tree.Source] = field(default_factory=set)
     block: tree.Block = field(default_factory=tree.Block)
     aggregates: list[tree.Aggregate] = field(default_factory=list)
-    operands: Sequence[Bound] = ()
     #: The nodes that are bound already, by their ids. Each entry keeps its node alive.
     _bound: dict[int, tuple[Node, Bound]] = field(default_factory=dict)
 
-    def get_ancestor(self, levels: int) -> Scope:
-        if levels and self.parent is None:
-            raise NoOpcode
-        return self.parent.get_ancestor(levels - 1) if levels and self.parent else self
+    def enter(self, query: Node) -> RowScope:
+        return RowScope(self.binding, query=query, parent=self)
 
     def bind(self, node: Node) -> Bound:
         """Return an expression. Raises NeedsDuckDB."""
@@ -112,11 +105,3 @@ class Scope:
 
     def bind_conditions(self, node: Node | None) -> tuple[Expr, ...]:
         return () if node is None else (self.bind(node).expr,)
-
-    @contextmanager
-    def using_operands(self, operands: Sequence[Bound]) -> Iterator[None]:
-        outer, self.operands = self.operands, operands
-        try:
-            yield
-        finally:
-            self.operands = outer

@@ -22,26 +22,25 @@ from aurora_mysql.sql.type_rules.types import SqlType
 UNREAD = "unread"
 _UTC_NAMES = ("UTC", "Etc/UTC", "GMT")
 _TEXT = SqlType("string", collation=COLLATION)
-#: The name in `core/native/src/postgresql/mod.rs`, the family of comparable types, and the planner's type.
-_TYPES: dict[int, tuple[str, str, SqlType]] = {
-    types.BOOL: ("bool", "bool", sql_types.INT),
-    types.INT2: ("int2", "int", sql_types.INT),
-    types.INT4: ("int4", "int", sql_types.INT),
-    types.INT8: ("int8", "int", sql_types.INT),
-    types.NUMERIC: ("numeric", "numeric", sql_types.decimal(sql_types.MAX_DIGITS, 0)),
-    types.FLOAT4: ("float4", "real", sql_types.DOUBLE),
-    types.FLOAT8: ("float8", "double", sql_types.DOUBLE),
-    **dict.fromkeys((types.TEXT, types.VARCHAR, types.UNKNOWN), ("text", "text", _TEXT)),
-    types.BPCHAR: ("char", "char", _TEXT),
-    types.BYTEA: ("bytea", "bytea", sql_types.BINARY),
-    types.UUID: ("uuid", "uuid", _TEXT),
-    types.DATE: ("date", "date", sql_types.DATE),
-    types.TIMESTAMP: ("timestamp", "timestamp", sql_types.datetime(6)),
-    types.TIMESTAMPTZ: ("timestamptz", "timestamptz", sql_types.datetime(6)),
-    types.JSON: ("json", "json", _TEXT),
-    types.JSONB: ("jsonb", "jsonb", sql_types.JSON),
+#: The name in `core/native/src/postgresql/mod.rs`, and the planner's type.
+_TYPES: dict[int, tuple[str, SqlType]] = {
+    types.BOOL: ("bool", sql_types.INT),
+    types.INT2: ("int2", sql_types.INT),
+    types.INT4: ("int4", sql_types.INT),
+    types.INT8: ("int8", sql_types.INT),
+    types.NUMERIC: ("numeric", sql_types.decimal(sql_types.MAX_DIGITS, 0)),
+    types.FLOAT4: ("float4", sql_types.DOUBLE),
+    types.FLOAT8: ("float8", sql_types.DOUBLE),
+    **dict.fromkeys((types.TEXT, types.VARCHAR, types.UNKNOWN), ("text", _TEXT)),
+    types.BPCHAR: ("char", _TEXT),
+    types.BYTEA: ("bytea", sql_types.BINARY),
+    types.UUID: ("uuid", _TEXT),
+    types.DATE: ("date", sql_types.DATE),
+    types.TIMESTAMP: ("timestamp", sql_types.datetime(6)),
+    types.TIMESTAMPTZ: ("timestamptz", sql_types.datetime(6)),
+    types.JSON: ("json", _TEXT),
+    types.JSONB: ("jsonb", sql_types.JSON),
 }
-_ENUM, _OPAQUE = ("text", "enum", _TEXT), ("opaque", "opaque", _TEXT)
 _LIST_ELEMENTS = (*types.INTEGERS, types.TEXT, types.VARCHAR, types.UUID)
 #: The opaque types whose text doesn't depend on the session's settings, apart from arrays of `_LIST_ELEMENTS`.
 _CONSTANT_TEXTS = (types.TIME, types.INET, types.CIDR, types.MACADDR, types.TSVECTOR)
@@ -107,8 +106,9 @@ def find_type(builtins: Builtins, oid: int, typmod: int = -1) -> ValueType:
     if oid not in builtins.types or oid in _PSEUDO_TYPES:
         raise NoOpcode
     known = builtins.types[oid := builtins.types[oid].base_oid]
-    facts = _TYPES.get(oid, _OPAQUE) if known.labels is None else _ENUM
-    return ValueType(oid, typmod, *facts, known.labels or (), known.element_oid)
+    name, sql_type = _TYPES.get(oid, ("opaque", _TEXT)) if known.labels is None else _TYPES[types.TEXT]
+    family = types.FAMILIES.get(oid, "opaque") if known.labels is None else "enum"
+    return ValueType(oid, typmod, name, family, sql_type, known.labels or (), known.element_oid)
 
 
 @lru_cache(maxsize=64)

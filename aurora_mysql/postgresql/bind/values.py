@@ -11,17 +11,16 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.core._native import PostgresqlCodec
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind.comparisons import NULL, list_labels
-from aurora_mysql.postgresql.bind.scope import Binding, Handler, Scope
+from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, ValueType, make_codec
 from aurora_mysql.postgresql.mirror.schema import Attribute
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import CLIENT_PARAM, COLUMN_PARAM, Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.type_rules.types import MAX_DIGITS, from_column_type
 
-_CLIENT_PARAM, _COLUMN_PARAM = 0, 2
 #: The constants whose bytes, in the machine's order, are their binary format.
 _NUMBER_FAMILIES = {"real": 4, "double": 8, "date": 4, "timestamp": 8, "timestamptz": 8}
 _PLAIN_LITERAL = re.compile(rb"'((?:[^']++|'')*+)'(?!\s*(?:'|--))")
@@ -82,16 +81,15 @@ def convert_time(binding: Binding, value: Bound, type_oid: int) -> Bound:
     return cast(value, binding.find_type(type_oid), *opcodes)
 
 
-def _bind_column(scope: Scope, node: Node) -> Bound:
+def _bind_column(scope: RowScope, node: Node) -> Bound:
     owner, index, number = scope.get_ancestor(node["varlevelsup"]), node["varno"], node["varattno"]
     if number <= 0 or node.get("varreturningtype"):
         raise NeedsDuckDB
-    if index in owner.columns:
-        return owner.columns[index](number)
-    entry = owner.query["rtable"][index - 1] if owner.query else {}
-    if not (aliases := entry.get("joinaliasvars") or entry.get("groupexprs")):
+    if alias := owner.find_alias(index, number):
+        return owner.bind(alias)
+    if (index, number) not in owner.columns:
         raise NeedsDuckDB
-    return owner.bind(aliases[number - 1])
+    return owner.columns[index, number]()
 
 
 @lru_cache(maxsize=32)
@@ -99,7 +97,7 @@ def _get_reader(name: str) -> PostgresqlCodec:
     return make_codec([{"one": {"char": 0} if name == "char" else name}])
 
 
-def _bind_constant(scope: Scope, node: Node) -> Bound:
+def _bind_constant(scope: RowScope, node: Node) -> Bound:
     own = scope.binding.find_type(node["consttype"], node["consttypmod"])
     data: str | bytes | None
     if node["constisnull"]:
@@ -124,11 +122,11 @@ def _bind_constant(scope: Scope, node: Node) -> Bound:
     return Bound(tree.Constant(own.sql_type, value=values[0]), own)
 
 
-def _bind_parameter(scope: Scope, node: Node) -> Bound:
+def _bind_parameter(scope: RowScope, node: Node) -> Bound:
     binding, index = scope.binding, int(node["paramid"]) - 1
-    if node["paramkind"] == _COLUMN_PARAM:
+    if node["paramkind"] == COLUMN_PARAM:
         return scope.operands[index]
-    if node["paramkind"] != _CLIENT_PARAM:
+    if node["paramkind"] != CLIENT_PARAM:
         raise NeedsDuckDB
     own = binding.find_type(node["paramtype"])
     if own.oid != node["paramtype"]:
@@ -137,7 +135,7 @@ def _bind_parameter(scope: Scope, node: Node) -> Bound:
     return check_label(Bound(tree.Parameter(own.sql_type, index=index), own))
 
 
-def _bind_keyword(scope: Scope, node: Node) -> Bound:
+def _bind_keyword(scope: RowScope, node: Node) -> Bound:
     if node["op"] not in _CLOCK_TYPES:
         raise NoOpcode
     now = read_clock(scope.binding, _CLOCK_TYPES[node["op"]])

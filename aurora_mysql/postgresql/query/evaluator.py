@@ -21,9 +21,9 @@ from aurora_mysql.postgresql.translate.expressions import check_column
 from aurora_mysql.postgresql.translate.scope import Projection, Select
 from aurora_mysql.postgresql.translate.select import make_root_scope
 from aurora_mysql.postgresql.translate.set_operations import translate_ctes
-from aurora_mysql.postgresql.translate.subqueries import ASSIGNMENT_PARAM, find_assigned_subquery, find_outer_nodes
+from aurora_mysql.postgresql.translate.subqueries import find_assigned_subquery, find_outer_nodes
 from aurora_mysql.postgresql.translate.values import Value, compose
-from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.tree import ASSIGNMENT_PARAM, Node, walk
 
 TextRows = Sequence[Sequence[str | None]]
 #: The type of each column, by range table index and attribute number.
@@ -108,7 +108,7 @@ class Evaluator:
         translation.params = [Value(oid, str(at)) for at, oid in enumerate(self._statement.param_types)]
         scope = make_root_scope(translation)
         for at, (column, oid) in enumerate(self._input_types.items()):
-            scope.columns[column] = compose(oid, f"(input->>{at})::{translation.name_type(oid)}")
+            scope.add_column(*column, compose(oid, f"(input->>{at})::{translation.name_type(oid)}"))
         values = scope.translate_all(self._expressions)
         if is_for_client:
             return [_format_query(translation, values)]
@@ -142,7 +142,7 @@ class _RowsQuery(Query):
         typed, results = Projection(translation), Projection(translation)
         for at, (column, oid) in enumerate(self._inputs.items(), 1):
             text = Value(types.TEXT, f"{name}.c{at}")
-            scope.columns[column] = typed.add(compose(oid, text, f"::{translation.name_type(oid)}"))
+            scope.add_column(*column, typed.add(compose(oid, text, f"::{translation.name_type(oid)}")))
         ordinal = typed.add_sql(f"CAST({name}.c0 AS BIGINT)")
         columns = [results.add_inputs(value) for value in scope.translate_all(self._expressions)]
         return Select(

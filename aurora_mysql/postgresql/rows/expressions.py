@@ -95,11 +95,11 @@ def _compile(scope: Scope, nodes: Sequence[Node], readers: Readers) -> _Part:
         if node["node"] in ("SUBLINK", "AGGREF"):
             raise NeedsDuckDB
         if node["node"] == "VAR" and (key := (node["varno"], node["varattno"])) not in inputs:
-            if key not in readers:
+            if key not in readers or node["varlevelsup"]:
                 raise NeedsDuckDB
             own = binding.find_type(node["vartype"], node["vartypmod"])
             inputs[key] = Bound(Parameter(own.sql_type, index=binding.first_input + len(inputs)), own)
-            level.columns[key[0]] = partial(lambda index, number: inputs[index, number], key[0])
+            level.add_column(*key, inputs[key])
     items = level.bind_all(nodes)
     program = binding.compile(Select(items=tuple(item.expr for item in items)), len(inputs))
     types = [{"one": one.type.describe(is_printed=False)} for one in inputs.values()]

@@ -15,7 +15,7 @@ from aurora_mysql.postgresql.mirror.schema import MirrorSchema
 from aurora_mysql.postgresql.session.cache import ENTRY_OVERHEAD_BYTES, CachedStatement
 from aurora_mysql.postgresql.session.recording import make_shape
 from aurora_mysql.postgresql.statement import Statement
-from aurora_mysql.postgresql.tree import DELETE, INSERT, SELECT, UPDATE, Node, parse_tree, walk
+from aurora_mysql.postgresql.tree import DELETE, INSERT, RTE_SUBQUERY, SELECT, UPDATE, Node, parse_tree, walk
 
 MAX_TREE_CHARS = 64 << 20
 _THREAD_THRESHOLD_CHARS = 16 << 10
@@ -24,7 +24,6 @@ _BYTES_PER_CHAR = 8
 #: Searching a longer text for relative times would stall the event loop.
 _MAX_CACHED_CHARS = 1 << 20
 _SET_CONFIG_OID = 2078
-_SUBQUERY_KIND = 1
 #: regclass, regtype and regrole, and their arrays.
 _OBJECT_TYPE_OIDS = (2205, 2206, 4096, 2210, 2211, 4097)
 _QUERY_KEYWORDS = ("SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "VALUES", "TABLE", "(")
@@ -118,7 +117,7 @@ async def _expand_views(mirror: MirrorConnection, statement: Statement) -> int:
                 if part.get("location", -1) >= 0:
                     part["location"] += offset
             statement.view_text += f";{views[oid]}"
-            node.update(rtekind=_SUBQUERY_KIND, subquery=query)
+            node.update(rtekind=RTE_SUBQUERY, subquery=query)
             pending.append((query, enclosing | {oid}))
     return size_chars
 

@@ -15,8 +15,9 @@ from aurora_mysql.postgresql.translate.comparisons import (
     make_sort_key,
 )
 from aurora_mysql.postgresql.translate.context import Precision, Translation
-from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
-from aurora_mysql.postgresql.translate.scope import Grouping, Handler, Projection, Scope, identify
+from aurora_mysql.postgresql.translate.functions import Operation
+from aurora_mysql.postgresql.translate.native import cast_value, translate_natively
+from aurora_mysql.postgresql.translate.scope import Grouping, Handler, Projection, SqlScope, identify
 from aurora_mysql.postgresql.translate.sort_keys import KEY_FUNCTIONS
 from aurora_mysql.postgresql.translate.values import (
     INTEGER_DIGITS,
@@ -167,7 +168,7 @@ class Aggregate:
         )
 
 
-def _translate_aggregate(scope: Scope, node: Node) -> Value:
+def _translate_aggregate(scope: SqlScope, node: Node) -> Value:
     translation, owner = scope.translation, scope.get_ancestor(node["agglevelsup"])
     assert owner.grouping
     inputs, outputs = owner.grouping.inputs, owner.grouping.outputs
@@ -195,14 +196,14 @@ def restrict(sql: str, condition: str) -> str:
     return f"CASE WHEN {condition} THEN {sql} END" if condition else sql
 
 
-def _translate_grouping_function(scope: Scope, node: Node) -> Value:
+def _translate_grouping_function(scope: SqlScope, node: Node) -> Value:
     grouping = scope.get_ancestor(node["agglevelsup"]).grouping
     assert grouping
     keys = ", ".join(grouping.keys[reference] for reference in node["refs"])
     return grouping.outputs.add(Value(types.INT4, f"CAST(GROUPING({keys}) AS INTEGER)"))
 
 
-def start_grouping(scope: Scope) -> Grouping:
+def start_grouping(scope: SqlScope) -> Grouping:
     """Translate the keys of GROUP BY."""
     translation = scope.translation
     grouping = Grouping(Projection(translation), Projection(translation))

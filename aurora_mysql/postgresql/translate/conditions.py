@@ -6,12 +6,11 @@ As in PostgreSQL, whatever follows a constant that decides the result is not eva
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.translate.comparisons import make_comparable
 from aurora_mysql.postgresql.translate.expressions import apply_operator
-from aurora_mysql.postgresql.translate.scope import Handler, Scope
+from aurora_mysql.postgresql.translate.scope import Handler, SqlScope
 from aurora_mysql.postgresql.translate.values import MAX_REPEATED_CHARS, Value, compose, separate
 from aurora_mysql.postgresql.tree import Node
 
@@ -19,12 +18,12 @@ from aurora_mysql.postgresql.tree import Node
 _BOOLEAN_TESTS = ("TRUE", "NOT TRUE", "FALSE", "NOT FALSE", "NULL", "NOT NULL")
 
 
-def _fold(scope: Scope, node: Node) -> Value:
+def _fold(scope: SqlScope, node: Node) -> Value:
     value = scope.translate(node)
     return scope.translation.fold(value) if scope.translation.uses_duckdb else value
 
 
-def _translate_until(scope: Scope, nodes: Sequence[Node], is_decisive: Callable[[str | None], bool]) -> list[Value]:
+def _translate_until(scope: SqlScope, nodes: Sequence[Node], is_decisive: Callable[[str | None], bool]) -> list[Value]:
     values = []
     for node in nodes:
         values.append(_fold(scope, node))
@@ -33,7 +32,7 @@ def _translate_until(scope: Scope, nodes: Sequence[Node], is_decisive: Callable[
     return values
 
 
-def _combine(scope: Scope, *items: str | Value) -> Value:
+def _combine(scope: SqlScope, *items: str | Value) -> Value:
     """Return a condition whose syntax is the same in both dialects."""
     translation = scope.translation
     if not translation.can_run_natively([item for item in items if isinstance(item, Value)]):
@@ -41,12 +40,12 @@ def _combine(scope: Scope, *items: str | Value) -> Value:
     return Value(types.BOOL, f"({''.join(i if isinstance(i, str) else translation.to_sql(i) for i in items)})")
 
 
-def _can_repeat(scope: Scope, args: Sequence[Value]) -> bool:
+def _can_repeat(scope: SqlScope, args: Sequence[Value]) -> bool:
     is_cheap = all(not arg.needs_mirror and len(arg.sql) < MAX_REPEATED_CHARS for arg in args)
     return is_cheap and scope.translation.can_run_natively(args)
 
 
-def _translate_logic(scope: Scope, node: Node) -> Value:
+def _translate_logic(scope: SqlScope, node: Node) -> Value:
     if node["boolop"] == "not":
         return _combine(scope, "NOT ", scope.translate(node["args"][0]))
     word, decisive = (" AND ", "f") if node["boolop"] == "and" else (" OR ", "t")
@@ -66,23 +65,23 @@ def list_operands(node: Node) -> list[Node]:
     return operands
 
 
-def _translate_null_test(scope: Scope, node: Node) -> Value:
+def _translate_null_test(scope: SqlScope, node: Node) -> Value:
     items = scope.translate(node["arg"]), " IS NOT NULL" if node["nulltesttype"] else " IS NULL"
     return compose(types.BOOL, *items) if node["argisrow"] else _combine(scope, *items)
 
 
-def _translate_boolean_test(scope: Scope, node: Node) -> Value:
+def _translate_boolean_test(scope: SqlScope, node: Node) -> Value:
     return _combine(scope, scope.translate(node["arg"]), f" IS {_BOOLEAN_TESTS[node['booltesttype']]}")
 
 
-def _translate_distinct(scope: Scope, node: Node) -> Value:
+def _translate_distinct(scope: SqlScope, node: Node) -> Value:
     args = scope.translate_all(node["args"])
     if scope.translation.can_run_natively(args) and (keys := make_comparable(scope.translation, *args)):
         return Value(types.BOOL, f"({keys[0]} IS DISTINCT FROM {keys[1]})")
     return compose(types.BOOL, *separate(args, " IS DISTINCT FROM "))
 
 
-def _translate_row_comparison(scope: Scope, node: Node) -> Value:
+def _translate_row_comparison(scope: SqlScope, node: Node) -> Value:
     translation = scope.translation
     left, right = scope.translate_all(node["largs"]), scope.translate_all(node["rargs"])
     operator = translation.builtins.operators[node["opnos"][0]]
@@ -94,7 +93,7 @@ def _translate_row_comparison(scope: Scope, node: Node) -> Value:
     return compose(types.BOOL, "ROW(", *separate(left), f") {operator} ROW(", *separate(right), ")")
 
 
-def _translate_nullif(scope: Scope, node: Node) -> Value:
+def _translate_nullif(scope: SqlScope, node: Node) -> Value:
     args = scope.translate_all(node["args"])
     if not _can_repeat(scope, args):
         return compose(node["opresulttype"], "NULLIF(", *separate(args), ")")
@@ -102,7 +101,7 @@ def _translate_nullif(scope: Scope, node: Node) -> Value:
     return value.with_sql(f"(CASE WHEN {scope.translation.to_sql(is_equal)} THEN NULL ELSE {value.sql} END)")
 
 
-def _translate_coalesce(scope: Scope, node: Node) -> Value:
+def _translate_coalesce(scope: SqlScope, node: Node) -> Value:
     args = _translate_until(scope, node["args"], lambda text: text is not None)
     if args[0].needs_mirror or not scope.translation.can_run_natively(args):
         return compose(node["coalescetype"], "COALESCE(", *separate(args), ")")
@@ -110,7 +109,7 @@ def _translate_coalesce(scope: Scope, node: Node) -> Value:
     return args[0].with_sql(f"coalesce({', '.join(arg.sql for arg in args)})")
 
 
-def _translate_extreme(scope: Scope, node: Node) -> Value:
+def _translate_extreme(scope: SqlScope, node: Node) -> Value:
     args, name = scope.translate_all(node["args"]), "least" if node["op"] else "greatest"
     is_float = node["minmaxtype"] in types.FLOATS
     is_native = _can_repeat(scope, args) if is_float else scope.translation.can_run_natively(args)
@@ -123,7 +122,7 @@ def _translate_extreme(scope: Scope, node: Node) -> Value:
     return compose(node["minmaxtype"], f"{name}(", *separate(args), ")")
 
 
-def _translate_case(scope: Scope, node: Node) -> Value:
+def _translate_case(scope: SqlScope, node: Node) -> Value:
     translation = scope.translation
     operands = scope.translate_all([node["arg"]] if node["arg"] else [])
     if operands and not (operands[0].is_constant and translation.uses_duckdb) and not _can_repeat(scope, operands):
@@ -132,7 +131,7 @@ def _translate_case(scope: Scope, node: Node) -> Value:
         return compose(node["casetype"], "CASE ", *operands, *_list_branches(tests, results))
     tests, results, default = [], [], node["defresult"]
     for branch in node["args"]:
-        test = _fold(replace(scope, operands=operands) if operands else scope, branch["expr"])
+        test = _fold(scope.with_operands(operands), branch["expr"])
         if test.text == "t":
             default = branch["result"]
             break

@@ -11,8 +11,9 @@ from aurora_mysql.postgresql.mirror.builtins import Function, qualify_operator
 from aurora_mysql.postgresql.mirror.clock import pin_clock
 from aurora_mysql.postgresql.translate.comparisons import translate_membership
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant, find_literal
-from aurora_mysql.postgresql.translate.native import Operation, cast_value, translate_natively
-from aurora_mysql.postgresql.translate.scope import Handler, Scope
+from aurora_mysql.postgresql.translate.functions import Operation
+from aurora_mysql.postgresql.translate.native import cast_value, translate_natively
+from aurora_mysql.postgresql.translate.scope import Handler, SqlScope
 from aurora_mysql.postgresql.translate.values import Value, compose, separate
 from aurora_mysql.postgresql.tree import Node
 
@@ -42,10 +43,10 @@ def check_column(node: Node) -> None:
         raise unsupported("a system column, OLD or NEW", "List the columns that you need.")
 
 
-def _translate_whole_row(scope: Scope, node: Node) -> Value:
+def _translate_whole_row(scope: SqlScope, node: Node) -> Value:
     """Return a record with the names of the relation's columns. Only a function can pass it on to DuckDB."""
-    index, entry = node["varno"], scope.query["rtable"][node["varno"] - 1]
-    relation = scope.translation.statement.schema.relations.get(entry.get("relid"))
+    index, entry = node["varno"], scope.get_entry(node["varno"])
+    relation = scope.translation.statement.schema.relations.get(entry.get("relid", 0))
     if relation is not None:
         names = [attribute.name for attribute in relation.attributes.values()]
     else:
@@ -61,17 +62,16 @@ def _translate_whole_row(scope: Scope, node: Node) -> Value:
     return compose(types.RECORD, 'SELECT "whole row" FROM (SELECT ', *items[1:], ') "whole row" WHERE ', marker)
 
 
-def _translate_column(scope: Scope, node: Node) -> Value:
+def _translate_column(scope: SqlScope, node: Node) -> Value:
     if node["varlevelsup"]:
         return scope.get_ancestor(node["varlevelsup"]).translate({**node, "varlevelsup": 0})
     index, number = node["varno"], node["varattno"]
     check_column(node)
     if not number:
         return _translate_whole_row(scope, node)
-    if (index, number) not in scope.columns:
-        entry = scope.query["rtable"][index - 1]
-        return scope.translate((entry.get("joinaliasvars") or entry["groupexprs"])[number - 1])
-    value = scope.columns[index, number]
+    if alias := scope.find_alias(index, number):
+        return scope.translate(alias)
+    value = scope.columns[index, number]()
     if scope.grouping is None:
         return value
     if scope.query["groupingSets"] and not scope.query["constraintDeps"]:
@@ -80,14 +80,14 @@ def _translate_column(scope: Scope, node: Node) -> Value:
     return scope.grouping.outputs.add(value.with_sql(f"first({value.sql})"))
 
 
-def _translate_constant(scope: Scope, node: Node) -> Value:
+def _translate_constant(scope: SqlScope, node: Node) -> Value:
     translation, type_oid = scope.translation, node["consttype"]
     if node["constisnull"] or type_oid in DECODED_TYPES:
         return translation.make_constant(type_oid, decode_constant(node))
     return compose(type_oid, find_literal(node, translation.source), f"::{translation.name_type(type_oid)}")
 
 
-def apply_collation(scope: Scope, node: Node, args: Sequence[Value]) -> Sequence[Value]:
+def apply_collation(scope: SqlScope, node: Node, args: Sequence[Value]) -> Sequence[Value]:
     """Return a call's arguments for the mirror. "C" sorts as the default collation, but knows only ASCII letters."""
     if node.get("inputcollid") not in _C_COLLATIONS:
         return args
@@ -100,7 +100,7 @@ def has_effects(function: Function) -> bool:
     return function.is_volatile and function.name not in _GENERATORS and "." not in function.name
 
 
-def format_call(scope: Scope, node: Node) -> tuple[list[Value], list[str | Value]]:
+def format_call(scope: SqlScope, node: Node) -> tuple[list[Value], list[str | Value]]:
     """Return the arguments of a FUNCEXPR, and the call for the mirror."""
     function, nodes = scope.translation.builtins.get_function(node["funcid"]), node["args"] or []
     is_one_row = scope.grouping is not None and not (scope.query["groupClause"] or scope.query["groupingSets"])
@@ -115,7 +115,7 @@ def format_call(scope: Scope, node: Node) -> tuple[list[Value], list[str | Value
     return args, [f"{function.sql}(", *items[1:], ")"]
 
 
-def translate_function(scope: Scope, node: Node) -> Value:
+def translate_function(scope: SqlScope, node: Node) -> Value:
     translation, type_oid = scope.translation, node["funcresulttype"]
     function = translation.builtins.get_function(node["funcid"])
     args, call = format_call(scope, node)
@@ -127,14 +127,14 @@ def translate_function(scope: Scope, node: Node) -> Value:
     return translate_natively(operation, compose(type_oid, *call))
 
 
-def apply_operator(scope: Scope, node: Node, args: Sequence[Value], type_oid: int) -> Value:
+def apply_operator(scope: SqlScope, node: Node, args: Sequence[Value], type_oid: int) -> Value:
     name = scope.translation.builtins.operators[node["opno"]]
     *left, right = apply_collation(scope, node, args)
     in_mirror = compose(type_oid, *left, qualify_operator(name), right)
     return translate_natively(Operation(scope.translation, name, args, type_oid, scope.is_narrow), in_mirror)
 
 
-def _translate_array_comparison(scope: Scope, node: Node) -> Value:
+def _translate_array_comparison(scope: SqlScope, node: Node) -> Value:
     translation, args = scope.translation, scope.translate_all(node["args"])
     operator, quantifier = translation.builtins.operators[node["opno"]], "ANY" if node["useOr"] else "ALL"
     is_membership = (operator, quantifier) in (("=", "ANY"), ("<>", "ALL")) and args[1].is_constant
@@ -145,17 +145,17 @@ def _translate_array_comparison(scope: Scope, node: Node) -> Value:
     return compose(types.BOOL, value, f"{qualify_operator(operator)}{quantifier} (", array, cast, ")")
 
 
-def _translate_cast(scope: Scope, node: Node) -> Value:
+def _translate_cast(scope: SqlScope, node: Node) -> Value:
     return cast_value(scope.translation, scope.translate(node["arg"]), node["resulttype"])
 
 
-def _translate_domain_cast(scope: Scope, node: Node) -> Value:
+def _translate_domain_cast(scope: SqlScope, node: Node) -> Value:
     """Return a value of the base type, which the mirror has checked."""
     domain, name_type = scope.translation.builtins.get_type(node["resulttype"]), scope.translation.name_type
     return compose(domain.base_oid, scope.translate(node["arg"]), f"::{domain.sql}::{name_type(domain.base_oid)}")
 
 
-def _translate_array_cast(scope: Scope, node: Node) -> Value:
+def _translate_array_cast(scope: SqlScope, node: Node) -> Value:
     name = scope.translation.name_type(node["resulttype"], node["resulttypmod"])
     array, element = scope.translate(node["arg"]), node["elemexpr"]
     if element["node"] != "FUNCEXPR" or len(element["args"]) != 3 or decode_constant(element["args"][2]) != "f":
@@ -171,23 +171,23 @@ def check_collation(node: Node) -> None:
         raise unsupported("this collation", 'Text compares by code point, as with COLLATE "C".')
 
 
-def _translate_collate(scope: Scope, node: Node) -> Value:
+def _translate_collate(scope: SqlScope, node: Node) -> Value:
     check_collation(node)
     return scope.translate(node["arg"])
 
 
-def _translate_array(scope: Scope, node: Node) -> Value:
+def _translate_array(scope: SqlScope, node: Node) -> Value:
     elements, type_oid = scope.translate_all(node["elements"]), node["array_typeid"]
     return compose(type_oid, "ARRAY[", *separate(elements), f"]::{scope.translation.name_type(type_oid)}")
 
 
-def _translate_row(scope: Scope, node: Node) -> Value:
+def _translate_row(scope: SqlScope, node: Node) -> Value:
     if node["row_typeid"] != types.RECORD:
         raise unsupported("a whole-row value", "List the columns that you need.")
     return compose(types.RECORD, "ROW(", *separate(scope.translate_all(node["args"])), ")::record")
 
 
-def _translate_subscripts(scope: Scope, node: Node) -> Value:
+def _translate_subscripts(scope: SqlScope, node: Node) -> Value:
     if node["refassgnexpr"]:
         raise unsupported("assigning to a subscript", "Use jsonb_set().")
     items: list[str | Value] = [scope.translate(node["refexpr"])]

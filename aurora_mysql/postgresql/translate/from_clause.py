@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 from aurora_mysql.postgresql.errors import unsupported
-from aurora_mysql.postgresql.translate.scope import Scope, Select, Subquery, materialize
+from aurora_mysql.postgresql.translate.scope import Select, SqlScope, Subquery, materialize
 from aurora_mysql.postgresql.translate.set_functions import translate_function_scan
 from aurora_mysql.postgresql.translate.set_operations import get_cte_name, translate_set_operation
 from aurora_mysql.postgresql.translate.tables import translate_relation
-from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.tree import RTE_CTE, RTE_FUNCTION, RTE_RELATION, RTE_SUBQUERY, RTE_VALUES, Node, walk
 
-#: RTEKind.
-_RELATION, _SUBQUERY, _FUNCTION, _VALUES, _CTE = 0, 1, 3, 5, 6
 #: By JoinType.
 _JOINS = ("INNER", "LEFT", "FULL", "RIGHT")
 
 
-def translate_rows(scope: Scope) -> str:
+def translate_rows(scope: SqlScope) -> str:
     """Add the columns of the query's relations to its scope, and return its FROM and WHERE clauses."""
     if operation := scope.query.get("setOperations"):
         leftmost = operation
@@ -28,14 +26,14 @@ def translate_rows(scope: Scope) -> str:
     return (f" FROM {', '.join(items)}" if items else "") + condition
 
 
-def _translate_item(scope: Scope, node: Node) -> str:
+def _translate_item(scope: SqlScope, node: Node) -> str:
     if node["node"] == "JOINEXPR":
         left, right = _translate_item(scope, node["larg"]), _translate_item(scope, node["rarg"])
         condition = scope.translate_sql(node["quals"]) if node["quals"] else "true"
         return f"({left} {_JOINS[node['jointype']]} JOIN {right} ON {condition})"
     index = node["rtindex"]
-    entry = scope.query["rtable"][index - 1]
-    if entry["rtekind"] == _RELATION:
+    entry = scope.get_entry(index)
+    if entry["rtekind"] == RTE_RELATION:
         return translate_relation(scope, index, entry)
     # DuckDB recognizes a lateral reference without the keyword.
     subquery = _translate_entry(scope, entry)
@@ -46,24 +44,24 @@ def _translate_item(scope: Scope, node: Node) -> str:
     return _add_columns(scope, index, select)
 
 
-def _add_columns(scope: Scope, index: int, select: Select) -> str:
-    scope.columns.update({(index, number): column for number, column in enumerate(select.columns, 1)})
+def _add_columns(scope: SqlScope, index: int, select: Select) -> str:
+    scope.add_columns(index, select.columns)
     scope.input_order.extend(select.order)
     return select.source
 
 
-def _translate_entry(scope: Scope, entry: Node) -> Subquery:
+def _translate_entry(scope: SqlScope, entry: Node) -> Subquery:
     kind = entry["rtekind"]
-    if kind == _SUBQUERY:
+    if kind == RTE_SUBQUERY:
         return materialize(scope.translation, scope.translate_query(scope, entry["subquery"]))
-    if kind == _CTE:
+    if kind == RTE_CTE:
         cte = scope.get_ancestor(entry["ctelevelsup"]).ctes.get(get_cte_name(entry))
         if cte is None:
             raise unsupported("a recursive reference in a nested WITH", "Move that WITH into the recursive term.")
         return cte
-    if kind == _FUNCTION:
+    if kind == RTE_FUNCTION:
         return translate_function_scan(scope, entry)
-    if kind != _VALUES:
+    if kind != RTE_VALUES:
         raise unsupported("XMLTABLE or JSON_TABLE together with user tables")
     columns = [
         scope.translation.unify(scope.translate_all(nodes)) for nodes in zip(*entry["values_lists"], strict=True)

@@ -1,4 +1,4 @@
-"""Track the columns that one query level can refer to, and build the nested SELECTs of that level."""
+"""Build the nested SELECTs of one query level."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql.errors import unsupported
+from aurora_mysql.postgresql.scope import Scope
 from aurora_mysql.postgresql.translate.context import Translation
 from aurora_mysql.postgresql.translate.values import Value
 from aurora_mysql.postgresql.tree import Node
@@ -91,40 +92,31 @@ class Grouping:
     expressions: dict[str, dict[Hashable, Value]] = field(default_factory=dict)
 
 
-@dataclass(frozen=True)
-class Scope:
-    """One query level.
+@dataclass(frozen=True, eq=False)
+class SqlScope(Scope[Value]):
+    """This scope collects the aliases, CTEs and grouping of a query level for DuckDB.
 
     Attributes:
         handlers: the function that translates each type of expression node.
-        columns: by range table index and attribute number.
         markers: by range table index, a column that is NULL only where an outer join has found no row.
         input_order: the order of a sorted subquery in FROM, in which aggregates receive its rows.
         grouping: set for the expressions that are evaluated after aggregation.
-        operands: the operand of the enclosing CASE, or the columns that a subquery's comparison refers to.
     """
 
     translation: Translation
     handlers: Mapping[str, Handler]
-    translate_query: Callable[[Scope, Node], Select]
-    query: Node = field(default_factory=dict)
-    parent: Scope | None = None
-    columns: dict[tuple[int, int], Value] = field(default_factory=dict)
+    translate_query: Callable[[SqlScope, Node], Select]
     table_aliases: dict[int, str] = field(default_factory=dict)
     markers: dict[int, str] = field(default_factory=dict)
     ctes: dict[str, Subquery] = field(default_factory=dict)
     input_order: list[tuple[str, str]] = field(default_factory=list)
     grouping: Grouping | None = None
-    operands: Sequence[Value] = ()
     is_narrow: bool = False
 
-    def enter(self, query: Node) -> Scope:
-        return Scope(self.translation, self.handlers, self.translate_query, query, self)
+    def enter(self, query: Node) -> SqlScope:
+        return SqlScope(self.translation, self.handlers, self.translate_query, query=query, parent=self)
 
-    def get_ancestor(self, levels: int) -> Scope:
-        return self.parent.get_ancestor(levels - 1) if levels and self.parent else self
-
-    def before_grouping(self, levels: int) -> Scope:
+    def before_grouping(self, levels: int) -> SqlScope:
         """Return the scope of the arguments of an aggregate that belongs to the query `levels` further out."""
         if levels and self.parent:
             return replace(self, parent=self.parent.before_grouping(levels - 1))
@@ -150,13 +142,8 @@ class Scope:
         grouped = self.grouping.values.get(target.get("ressortgroupref", 0)) if self.grouping else None
         return grouped or self.translate(target["expr"])
 
-    def find_targets(self, clauses: Sequence[Node] | None) -> dict[int, Node]:
-        """Return the target entries that SORTGROUPCLAUSEs refer to, by their reference numbers."""
-        targets = {target.get("ressortgroupref"): target for target in self.query["targetList"] or ()}
-        return {clause["tleSortGroupRef"]: targets[clause["tleSortGroupRef"]] for clause in clauses or ()}
 
-
-Handler = Callable[[Scope, Node], Value]
+Handler = Callable[[SqlScope, Node], Value]
 
 
 def format_items(items: Sequence[str]) -> str:

@@ -14,13 +14,13 @@ from aurora_mysql.postgresql.translate import aggregates, conditions, expression
 from aurora_mysql.postgresql.translate.comparisons import format_order, list_sort_keys, make_equality_key
 from aurora_mysql.postgresql.translate.context import Translation
 from aurora_mysql.postgresql.translate.from_clause import translate_rows
-from aurora_mysql.postgresql.translate.scope import Handler, Projection, Scope, Select
+from aurora_mysql.postgresql.translate.scope import Handler, Projection, Select, SqlScope
 from aurora_mysql.postgresql.translate.set_functions import translate_any_function
 from aurora_mysql.postgresql.translate.set_operations import translate_ctes
 from aurora_mysql.postgresql.translate.tables import translate_stored_column
 from aurora_mysql.postgresql.translate.values import Value, fail_if
 from aurora_mysql.postgresql.translate.windows import translate_window_function
-from aurora_mysql.postgresql.tree import Node
+from aurora_mysql.postgresql.tree import WITH_TIES, Node
 
 _HANDLERS: dict[str, Handler] = {
     **expressions.HANDLERS,
@@ -35,16 +35,15 @@ _REFUSED_FIELDS = {
     "rowMarks": ("a locking clause in this place", "Lock the rows in a statement of its own."),
     "hasModifyingCTE": ("a write in WITH", "Run the write as a statement of its own."),
 }
-_WITH_TIES = 1
 #: DuckDB refuses a much larger LIMIT or OFFSET.
 _MAX_ROW_COUNT = 2**60
 
 
-def make_root_scope(translation: Translation) -> Scope:
-    return Scope(translation, _HANDLERS, translate_query)
+def make_root_scope(translation: Translation) -> SqlScope:
+    return SqlScope(translation, _HANDLERS, translate_query)
 
 
-def translate_query(parent: Scope, query: Node) -> Select:
+def translate_query(parent: SqlScope, query: Node) -> Select:
     for field, (feature, hint) in _REFUSED_FIELDS.items():
         if query.get(field):
             raise unsupported(feature, hint)
@@ -77,7 +76,7 @@ def _list_sort_clauses(query: Node) -> list[Node]:
     return list(clauses.values())
 
 
-def _translate_targets(scope: Scope, projection: Projection) -> tuple[list[Value], dict[int, Value]]:
+def _translate_targets(scope: SqlScope, projection: Projection) -> tuple[list[Value], dict[int, Value]]:
     """Return the result columns, and by their reference numbers the values that clauses refer to."""
     columns, keys = [], {}
     for target in scope.query.get("targetList") or ():
@@ -93,14 +92,14 @@ def _translate_targets(scope: Scope, projection: Projection) -> tuple[list[Value
     return columns, keys
 
 
-def _add_step(scope: Scope, select: Select, clauses: str, prefix: str = "", quantifier: str = "") -> Select:
+def _add_step(scope: SqlScope, select: Select, clauses: str, prefix: str = "", quantifier: str = "") -> Select:
     step = Projection(scope.translation)
     columns = [step.add_inputs(column) for column in select.columns]
     order = [(step.add_sql(key), direction) for key, direction in select.order]
     return Select(step.to_source(f" FROM {select.source}{clauses}", prefix, quantifier), columns, order)
 
 
-def _remove_duplicates(scope: Scope, select: Select, values: Mapping[int, Value]) -> Select:
+def _remove_duplicates(scope: SqlScope, select: Select, values: Mapping[int, Value]) -> Select:
     references = scope.find_targets(scope.query["distinctClause"])
     keys = ", ".join(make_equality_key(scope.translation, values[reference]) for reference in references)
     if not scope.query["hasDistinctOn"]:
@@ -108,17 +107,17 @@ def _remove_duplicates(scope: Scope, select: Select, values: Mapping[int, Value]
     return _add_step(scope, select, f" QUALIFY row_number() OVER (PARTITION BY {keys}{format_order(select.order)}) = 1")
 
 
-def _format_order_and_limit(scope: Scope, select: Select) -> str:
+def _format_order_and_limit(scope: SqlScope, select: Select) -> str:
     order = format_order(select.order)
     offset = _translate_count(scope, scope.query["limitOffset"], "OFFSET", "2201X")
     limit = _translate_count(scope, scope.query["limitCount"], "LIMIT", "2201W")
     offset_clause = f" OFFSET {offset}" if offset else ""
-    if limit and scope.query["limitOption"] == _WITH_TIES:
+    if limit and scope.query["limitOption"] == WITH_TIES:
         return f" QUALIFY rank() OVER ({order}) <= {offset or 0} + {limit} AND {limit} > 0{order}{offset_clause}"
     return order + (f" LIMIT {limit}" if limit else "") + offset_clause
 
 
-def _translate_count(scope: Scope, node: Node | None, clause: str, sqlstate: str) -> str:
+def _translate_count(scope: SqlScope, node: Node | None, clause: str, sqlstate: str) -> str:
     if node is None:
         return ""
     count, message = scope.translation.to_duckdb(scope.translate(node)), f"{clause} must not be negative"

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.lexer import quote_name
 from aurora_mysql.postgresql.translate.expressions import format_call, translate_function
-from aurora_mysql.postgresql.translate.scope import Scope, Subquery, format_items
+from aurora_mysql.postgresql.translate.scope import SqlScope, Subquery, format_items
 from aurora_mysql.postgresql.translate.values import Value, compose, parse_text, remove_time_zone
 from aurora_mysql.postgresql.tree import Node
 
 
-def translate_function_scan(scope: Scope, entry: Node) -> Subquery:
+def translate_function_scan(scope: SqlScope, entry: Node) -> Subquery:
     functions = entry["functions"]
     if len(functions) == 1 and not entry["funcordinality"] and (series := _translate_series(scope, functions[0])):
         return series
@@ -27,7 +27,7 @@ def translate_function_scan(scope: Scope, entry: Node) -> Subquery:
     return Subquery(f"(SELECT {format_items(texts)} FROM (SELECT {_expand(scope, source, columns)} AS texts))", columns)
 
 
-def translate_any_function(scope: Scope, node: Node) -> Value:
+def translate_any_function(scope: SqlScope, node: Node) -> Value:
     if not node["funcretset"]:
         return translate_function(scope, node)
     column = Value(node["funcresulttype"])
@@ -35,7 +35,7 @@ def translate_any_function(scope: Scope, node: Node) -> Value:
     return column.with_sql(parse_text(column, f"({_expand(scope, source, [column])})[1]"))
 
 
-def _translate_series(scope: Scope, function: Node) -> Subquery | None:
+def _translate_series(scope: SqlScope, function: Node) -> Subquery | None:
     """Return a series of integers that DuckDB generates, and that may therefore have any length."""
     node, translation = function["funcexpr"], scope.translation
     if node.get("funcresulttype") not in types.INTEGERS or not translation.uses_native_functions:
@@ -50,13 +50,13 @@ def _translate_series(scope: Scope, function: Node) -> Subquery | None:
     return Subquery(sql, [column])
 
 
-def _format_set_call(scope: Scope, node: Node) -> list[str | Value]:
+def _format_set_call(scope: SqlScope, node: Node) -> list[str | Value]:
     if not node.get("funcretset") and node.get("funcresulttype") != types.RECORD:
         return ["COALESCE(", scope.translate(node), ")"]  # FROM takes any expression that looks like a call
     return format_call(scope, node)[1]
 
 
-def _format_definitions(scope: Scope, function: Node) -> str:
+def _format_definitions(scope: SqlScope, function: Node) -> str:
     if not function["funccolnames"]:
         return ""
     names = [quote_name(name[1:-1]) for name in function["funccolnames"]]
@@ -64,7 +64,7 @@ def _format_definitions(scope: Scope, function: Node) -> str:
     return f" AS ({', '.join(map(' '.join, zip(names, type_names, strict=True)))})"
 
 
-def _describe(scope: Scope, source: Sequence[str | Value], count: int) -> list[Value]:
+def _describe(scope: SqlScope, source: Sequence[str | Value], count: int) -> list[Value]:
     """Return the columns of the mirror's FROM item `source`, whose types the tree lacks."""
     names = [f"c{at}" for at in range(count)]
     oids = ", ".join(f"pg_typeof({name})::oid" for name in names)
@@ -74,7 +74,7 @@ def _describe(scope: Scope, source: Sequence[str | Value], count: int) -> list[V
     return [Value(int(str(oid))) for oid in scope.translation.ask_mirror(sql)]
 
 
-def _expand(scope: Scope, source: Sequence[str | Value], columns: Sequence[Value]) -> str:
+def _expand(scope: SqlScope, source: Sequence[str | Value], columns: Sequence[Value]) -> str:
     """Return a DuckDB expression that yields each row of the mirror's FROM item `source` as a list of texts."""
     names = [f"c{at}" for at in range(len(columns))]
     texts = [

@@ -8,7 +8,7 @@ from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.translate.comparisons import is_own_equality_key, make_equality_key
 from aurora_mysql.postgresql.translate.context import convert_representation
 from aurora_mysql.postgresql.translate.native import cast_value
-from aurora_mysql.postgresql.translate.scope import Scope, Select, Subquery, materialize
+from aurora_mysql.postgresql.translate.scope import Select, SqlScope, Subquery, materialize
 from aurora_mysql.postgresql.translate.values import MAX_DIGITS, Value
 from aurora_mysql.postgresql.tree import Node
 
@@ -25,7 +25,7 @@ _KEPT_ROWS = {
 }
 
 
-def translate_set_operation(scope: Scope, node: Node) -> Select:
+def translate_set_operation(scope: SqlScope, node: Node) -> Select:
     translation, operator = scope.translation, _name_operator(node)
     sides = [_translate_side(scope, side, node) for side in _list_sides(node)]
     unified = [translation.unify(values) for values in zip(*(side.columns for side in sides), strict=True)]
@@ -44,7 +44,7 @@ def translate_set_operation(scope: Scope, node: Node) -> Select:
     return Subquery(f"(SELECT * FROM ({both}) QUALIFY {condition})", columns).bind(translation)
 
 
-def _format_keys(scope: Scope, columns: Sequence[Value]) -> str:
+def _format_keys(scope: SqlScope, columns: Sequence[Value]) -> str:
     return ", ".join(make_equality_key(scope.translation, value.with_sql(f"c{at}")) for at, value in enumerate(columns))
 
 
@@ -61,9 +61,9 @@ def _list_sides(node: Node) -> list[Node]:
     return [left, *reversed(sides)]
 
 
-def _translate_side(scope: Scope, side: Node, operation: Node) -> Select:
+def _translate_side(scope: SqlScope, side: Node, operation: Node) -> Select:
     if side["node"] == "RANGETBLREF":
-        select = scope.translate_query(scope, scope.query["rtable"][side["rtindex"] - 1]["subquery"])
+        select = scope.translate_query(scope, scope.get_entry(side["rtindex"])["subquery"])
     else:
         select = translate_set_operation(scope, side)
     known = scope.translation.builtins.types
@@ -76,7 +76,7 @@ def get_cte_name(node: Node) -> str:
     return "".join(str(node["ctename"]).split())  # the tree's white space is unreliable
 
 
-def translate_ctes(scope: Scope) -> str:
+def translate_ctes(scope: SqlScope) -> str:
     """Add the query's common table expressions to its scope, and return its WITH clause."""
     definitions = []
     for cte in scope.query.get("cteList") or ():
@@ -95,7 +95,7 @@ def translate_ctes(scope: Scope) -> str:
     return f"WITH RECURSIVE {', '.join(definitions)} " if definitions else ""
 
 
-def _translate_recursion(outer: Scope, cte: Node, name: str) -> Subquery:
+def _translate_recursion(outer: SqlScope, cte: Node, name: str) -> Subquery:
     scope, translation = outer.enter(cte["ctequery"]), outer.translation
     prefix, union = translate_ctes(scope), scope.query["setOperations"]
     first = _translate_side(scope, union["larg"], union)
@@ -119,7 +119,7 @@ def _translate_recursion(outer: Scope, cte: Node, name: str) -> Subquery:
     return Subquery(f"({prefix}{f' {_name_operator(union)} '.join(sides)})", columns)
 
 
-def _widen(scope: Scope, column: Value) -> Value:
+def _widen(scope: SqlScope, column: Value) -> Value:
     if column.digits and column.is_decimal:
         return Value(column.type_oid, digits=scope.translation.fit_digits(MAX_DIGITS + 1, column.digits.scale))
     return Value(column.type_oid, width=column.width)

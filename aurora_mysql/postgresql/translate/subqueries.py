@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.postgresql import types
@@ -11,45 +10,51 @@ from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.translate.aggregates import Aggregate
 from aurora_mysql.postgresql.translate.comparisons import COMPARISONS, make_comparable
-from aurora_mysql.postgresql.translate.scope import Handler, Projection, Scope, Select
+from aurora_mysql.postgresql.translate.scope import Handler, Projection, Select, SqlScope
 from aurora_mysql.postgresql.translate.values import Value, compose
-from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.postgresql.tree import (
+    ANY,
+    ARRAY,
+    ASSIGNMENT_PARAM,
+    CLIENT_PARAM,
+    COLUMN_PARAM,
+    EXISTS,
+    ROW_COMPARISON,
+    SCALAR,
+    Node,
+    walk,
+)
 
-#: SubLinkType.
-_EXISTS, _ALL, _ANY, _ROW_COMPARISON, _SCALAR, _MULTIPLE_ASSIGNMENT, _ARRAY = range(7)
-#: ParamKind.
-_CLIENT_PARAM, _COLUMN_PARAM, ASSIGNMENT_PARAM = 0, 2, 3
 
-
-def _translate_sublink(scope: Scope, node: Node) -> Value:
+def _translate_sublink(scope: SqlScope, node: Node) -> Value:
     select, kind = scope.translate_query(scope, node["subselect"]), node["subLinkType"]
-    if kind == _EXISTS:
+    if kind == EXISTS:
         return Value(types.BOOL, f"(EXISTS ({select.to_sql([])}))")
-    if kind == _SCALAR:
+    if kind == SCALAR:
         return _select_value(scope, select, select.columns[0])
-    if kind == _ARRAY:
+    if kind == ARRAY:
         return _collect_array(scope, select)
-    scope = replace(scope, operands=select.columns)
-    if kind != _ROW_COMPARISON and (sql := _compare_keys(scope, node, select)):
+    scope = scope.with_operands(select.columns)
+    if kind != ROW_COMPARISON and (sql := _compare_keys(scope, node, select)):
         return Value(types.BOOL, sql)
     if any(part["node"] == "WINDOWFUNC" or part.get("funcretset") for part in walk(node["testexpr"])):
         raise unsupported("this comparison of a function with a subquery", "Call the function in a subquery in FROM.")
-    if kind == _ROW_COMPARISON:
+    if kind == ROW_COMPARISON:
         return _select_value(scope, select, scope.translate(node["testexpr"]))
     # With false < NULL < true, ANY is the greatest result and ALL the least.
     ranks = select.to_sql([f"coalesce(2 * CAST({scope.translate_sql(node['testexpr'])} AS INTEGER), 1)"])
-    rank = "coalesce(max(c0), 0)" if kind == _ANY else "coalesce(min(c0), 2)"
+    rank = "coalesce(max(c0), 0)" if kind == ANY else "coalesce(min(c0), 2)"
     return Value(types.BOOL, f"(SELECT nullif({rank}, 1) = 2 FROM ({ranks}))")
 
 
-def _select_value(scope: Scope, select: Select, value: Value) -> Value:
+def _select_value(scope: SqlScope, select: Select, value: Value) -> Value:
     value = scope.translation.to_duckdb(value)
     return value.with_sql(f"({select.to_sql([value.sql])})")
 
 
-def _compare_keys(scope: Scope, node: Node, select: Select) -> str | None:
+def _compare_keys(scope: SqlScope, node: Node, select: Select) -> str | None:
     """Return ANY or ALL in a form that DuckDB runs as a join, if the comparison has one."""
-    test, is_any = node["testexpr"], node["subLinkType"] == _ANY
+    test, is_any = node["testexpr"], node["subLinkType"] == ANY
     tests = test["args"] if test.get("boolop") == "and" and is_any else [test]
     if len(tests) > 1 and any(find_outer_nodes(node["subselect"])):
         return None  # DuckDB lacks this join for a correlated subquery
@@ -75,7 +80,7 @@ def find_outer_nodes(item: Any, depth: int = 0) -> Iterator[Node]:
         yield from find_outer_nodes(list(item.values()), depth + (item["node"] == "QUERY"))
 
 
-def _collect_array(scope: Scope, select: Select) -> Value:
+def _collect_array(scope: SqlScope, select: Select) -> Value:
     translation, element_oid = scope.translation, select.columns[0].type_oid
     type_oid = translation.builtins.get_type(element_oid).array_oid or element_oid
     rows = Projection(translation)
@@ -91,11 +96,11 @@ def _collect_array(scope: Scope, select: Select) -> Value:
     return compose(type_oid, "COALESCE(", array, ", '{}')")
 
 
-def _translate_parameter(scope: Scope, node: Node) -> Value:
+def _translate_parameter(scope: SqlScope, node: Node) -> Value:
     number: int = node["paramid"]
-    if node["paramkind"] == _CLIENT_PARAM:
+    if node["paramkind"] == CLIENT_PARAM:
         return scope.translation.params[number - 1]
-    if node["paramkind"] == _COLUMN_PARAM:
+    if node["paramkind"] == COLUMN_PARAM:
         return scope.operands[number - 1]
     query, position = find_assigned_subquery(scope.translation.statement, node)
     select = scope.translate_query(scope, query)

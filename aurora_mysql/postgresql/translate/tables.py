@@ -11,12 +11,12 @@ from aurora_mysql.catalog.values import wide_decimal
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.mirror.schema import Attribute
-from aurora_mysql.postgresql.translate.scope import Scope
+from aurora_mysql.postgresql.translate.scope import SqlScope
 from aurora_mysql.postgresql.translate.values import MAX_DIGITS, Digits, Value, compose, fail_if, is_ordinary_date
 from aurora_mysql.postgresql.tree import Node
 
 
-def translate_relation(scope: Scope, index: int, entry: Node) -> str:
+def translate_relation(scope: SqlScope, index: int, entry: Node) -> str:
     """Add the columns of a table or view to the scope, and return its item of FROM."""
     translation = scope.translation
     if entry.get("tablesample"):
@@ -26,18 +26,18 @@ def translate_relation(scope: Scope, index: int, entry: Node) -> str:
         select, numbers = translation.views[relation.oid]
         translation.tables.update({table.id: table for table in select.tables})
         for at, number in enumerate(numbers, 1):
-            scope.columns[index, number] = _convert(relation.attributes[number], f"{alias}.c{at}", None)
+            scope.add_column(index, number, _convert(relation.attributes[number], f"{alias}.c{at}", None))
         scope.markers[index] = f"{alias}.is_present"
         return f"(SELECT *, true AS is_present FROM ({select.sql})) {alias}"
     translation.tables[table.id], scope.table_aliases[index] = table, alias
     scope.markers[index] = f"{alias}.c{table.key_positions[0]}"
     for number, attribute in relation.attributes.items():
         stored = table.columns[attribute.position].type
-        scope.columns[index, number] = _convert(attribute, f"{alias}.c{attribute.position}", stored)
+        scope.add_column(index, number, _convert(attribute, f"{alias}.c{attribute.position}", stored))
     return f"{table.physical_name} {alias}({', '.join(f'c{at}' for at in range(len(table.columns)))})"
 
 
-def translate_stored_column(scope: Scope, node: Node) -> Value:
+def translate_stored_column(scope: SqlScope, node: Node) -> Value:
     """Return a column as the engine stores it, for the STORED nodes that writes add to a target list."""
     return Value(types.UNKNOWN, f"{scope.table_aliases[node['varno']]}.c{node['position']}")
 

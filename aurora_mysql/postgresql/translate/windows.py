@@ -7,8 +7,8 @@ from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.translate.aggregates import Aggregate, restrict
 from aurora_mysql.postgresql.translate.comparisons import format_order, list_sort_keys, make_equality_key
 from aurora_mysql.postgresql.translate.context import Translation
-from aurora_mysql.postgresql.translate.native import read_interval
-from aurora_mysql.postgresql.translate.scope import Scope
+from aurora_mysql.postgresql.translate.functions import read_interval
+from aurora_mysql.postgresql.translate.scope import SqlScope
 from aurora_mysql.postgresql.translate.values import MAX_DIGITS, Value, compose, fail_if
 from aurora_mysql.postgresql.tree import Node
 
@@ -23,7 +23,7 @@ _COUNT_SQLSTATES = {"ntile": "22014", "nth_value": "22016"}
 _FRAME_FUNCTIONS = ("first_value", "last_value", "nth_value")
 
 
-def translate_window_function(scope: Scope, node: Node) -> Value:
+def translate_window_function(scope: SqlScope, node: Node) -> Value:
     translation = scope.translation
     name, args = translation.builtins.get_function(node["winfnoid"]).name, scope.translate_all(node["args"])
     window = next(window for window in scope.query["windowClause"] if window["winref"] == node["winref"])
@@ -53,7 +53,7 @@ def translate_window_function(scope: Scope, node: Node) -> Value:
     return result.with_sql(f"CAST({name}({', '.join(arg.sql for arg in args)}){over} AS {result.duckdb_type})")
 
 
-def _translate_window(scope: Scope, window: Node) -> tuple[str, str]:
+def _translate_window(scope: SqlScope, window: Node) -> tuple[str, str]:
     """Return PARTITION BY with ORDER BY, and the frame."""
     translation, options = scope.translation, window["frameOptions"]
     partition = [
@@ -78,7 +78,7 @@ def _translate_window(scope: Scope, window: Node) -> tuple[str, str]:
     return (f"PARTITION BY {', '.join(partition)}" if partition else "") + format_order(order), frame
 
 
-def _compute_offset(scope: Scope, node: Node) -> Value:
+def _compute_offset(scope: SqlScope, node: Node) -> Value:
     offset = scope.translation.fold(scope.translate(node))
     if not offset.is_constant:
         raise unsupported("a frame offset that depends on rows", "Use a constant or a parameter.")

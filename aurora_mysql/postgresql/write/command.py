@@ -20,7 +20,7 @@ from aurora_mysql.postgresql.bind.queries import (
     list_targets,
     start_binding,
 )
-from aurora_mysql.postgresql.bind.scope import Scope as Level
+from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import find_zone
 from aurora_mysql.postgresql.bind.values import write_stored
 from aurora_mysql.postgresql.rows.expressions import Scope
@@ -110,14 +110,14 @@ def build_insert(
     return builder.finish({"Insert": action}, level.binding.compile(query), plan, on_conflict)
 
 
-def _start(scope: Scope) -> Level:
+def _start(scope: Scope) -> RowScope:
     if len(scope.statement.source) > MAX_BOUND_CHARS:
         raise NeedsDuckDB
     return start_binding(scope.statement, scope.builtins, find_zone(scope.time_zone))
 
 
 def _compile_locking(
-    level: Level, select: Select, index: int, mode: LockMode, *, skips: bool, waits: bool
+    level: RowScope, select: Select, index: int, mode: LockMode, *, skips: bool, waits: bool
 ) -> RowProgram:
     """Compile a query that locks the matching rows of its only table.
 
@@ -142,10 +142,10 @@ class _Builder:
         self._ctx, self._target, self.root = session.ctx, target, _start(target.scope)
         self._width = len(target.table.columns)
 
-    def _enter_rows(self, *indexes: int) -> tuple[Level, list[Expr]]:
+    def _enter_rows(self, *indexes: int) -> tuple[RowScope, list[Expr]]:
         """Return a scope in which these range table entries are the program's input rows, and those rows."""
         scope, binding = self._target.scope, self.root.binding
-        level = Level(binding, scope.tree, self.root)
+        level = self.root.enter(scope.tree)
         columns = enumerate(scope.table.columns * len(indexes), binding.first_input)
         inputs: list[Expr] = [tree.Parameter(from_column_type(column.type), index=at) for at, column in columns]
         for number, index in enumerate(indexes):
@@ -158,7 +158,7 @@ class _Builder:
             raise NeedsDuckDB
         return program
 
-    def bind_assignments(self, level: Level, assignments: Assignments | None) -> tuple[list[Expr], WritePlan]:
+    def bind_assignments(self, level: RowScope, assignments: Assignments | None) -> tuple[list[Expr], WritePlan]:
         """Return the values that follow the stored row in an input of the plan, and that plan."""
         if assignments is None:
             return [], self._target.get_plan()
