@@ -34,13 +34,6 @@ class SecurityContext:
             return SecurityContext(self.account, named)
         return SecurityContext(_account(view.definer), named)
 
-    def wrap_in_view(self, view: View) -> SecurityContext:
-        """Return this context, which applies inside `view`, as seen from a statement that uses the view."""
-        named = (view.database, view.name)
-        if self.account is None and view.security == "DEFINER":
-            return SecurityContext(_account(view.definer), named)
-        return SecurityContext(self.account, named)
-
 
 def _account(definer: str) -> tuple[str, str]:
     user, _, host = definer.rpartition("@")

@@ -25,8 +25,7 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, ok_with_note
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
-from aurora_mysql.sql.statements.dml.join_view_writes import is_updatable
-from aurora_mysql.sql.statements.dml.view_definition import parse_view_definition, reads_table
+from aurora_mysql.sql.statements.dml.view_definition import is_updatable, parse_view_definition, reads_table
 
 
 @dataclass
@@ -172,7 +171,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext, key: tuple[s
     )
     if reads_table(parse_view_definition(view), key, catalog):
         raise mysql_error(1146, *key)  # a view cannot reference itself
-    if view.check_option != "NONE" and not is_updatable(view, run.services):
+    if view.check_option != "NONE" and not is_updatable(view, run.ctx, run.services):
         raise mysql_error(1368, *key)
     return view
 

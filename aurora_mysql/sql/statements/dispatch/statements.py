@@ -34,7 +34,7 @@ from aurora_mysql.sql.statements.dml.safe_updates import check_safe_update
 from aurora_mysql.sql.statements.dml.table_aliases import make_aliases_distinct
 from aurora_mysql.sql.statements.dml.target_check import refuse_read_target
 from aurora_mysql.sql.statements.dml.update import plan_update
-from aurora_mysql.sql.statements.dml.view_writes import rewrite_view_write
+from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
@@ -82,17 +82,16 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
     name = tree.key
 
     if name in ("insert", "update", "delete"):
-        if name != "insert":
-            make_aliases_distinct(tree, plan_ctx)
         record_write_privileges(tree, plan_ctx)
         if name != "insert":
+            make_aliases_distinct(tree, plan_ctx)
             refuse_read_target(tree, plan_ctx)
-        write = rewrite_view_write(tree, plan_ctx)
+        views = rewrite_view_write(tree, plan_ctx)
         if name != "insert" and plan_ctx.settings.sql_safe_updates:
             check_safe_update(tree, plan_ctx)
         planner = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}[name]
         plan = planner(tree, plan_ctx)
-        plan = plan if write is None else write.finish(plan, plan_ctx)
+        add_view_checks(plan, views, plan_ctx)
         return wrap_insert(plan, plan_ctx.settings.character_set_connection) if plan_ctx.has_non_utf8_literals else plan
     if statement.type not in QUERY_TYPES:
         raise mysql_error(1064, statement.text[:80], 1)

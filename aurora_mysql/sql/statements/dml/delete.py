@@ -25,9 +25,9 @@ from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.statements.dml.bulk.conversion import to_storage_rows
 from aurora_mysql.sql.statements.dml.bulk.update import has_distinct_keys
-from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
@@ -116,14 +116,8 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         MySQLError: 1146, 1109, 1288 and what expressions raise; 1235.
     """
     with_ = ast.args.get("with_")
-    source = ast.this
-    names: list[str] | None = None
-    using = ast.args.get("using")
-    if ast.args.get("tables"):
-        names = [node.name for node in ast.args["tables"]]
-    elif using:
-        names = [source.name, *(join.this.name for join in source.args.get("joins") or [])]
-        source = using[0]
+    tables = WriteTables(ast, plan_ctx)
+    source, names = tables.source, [node.name for node in tables.deleted] or None
     if not is_write_source(source):
         raise unsupported("DELETE from this source")
     effects = Effects.try_find(ast, plan_ctx)
@@ -131,9 +125,9 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     joins = source.args.get("joins") or []
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     if names is None and not joins:
-        if not filter_stored_relations(ast, [source]):
+        if not tables.stored:
             raise mysql_error(1288, source.alias_or_name, "DELETE")
-        resolve_table(source, plan_ctx)
+        resolve_table(tables.stored[0], plan_ctx)
         names = [source.alias_or_name]
     inner = source.copy()
     inner.set("joins", None)

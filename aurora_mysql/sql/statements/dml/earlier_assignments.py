@@ -16,7 +16,11 @@ from aurora_mysql.sql.functions.registry import SAME_STRING
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.statements.dml.view_definition import Namespace, iter_outer_columns, replace_outer_columns
+from aurora_mysql.sql.statements.dml.names import (
+    Names,
+    is_column_name,
+    substitute,
+)
 from aurora_mysql.sql.statements.select.side_effects import Effects
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.recursion_limit import stack_overrun_error
@@ -43,7 +47,7 @@ class EarlierAssignments:
     ) -> None:
         self._tables, self._effects, self._plan_ctx = tables, effects, plan_ctx
         self._values: _Values = {}
-        self._copied_nodes, self._namespace = 0, Namespace.of(plan_ctx)
+        self._statement, self._copied_nodes = statement, 0
         #: The assigned columns of the direct table that may store something other than their expression's value.
         self._converted: set[str] = set()
         self._may_clamp = not plan_ctx.settings.strict or bool(statement.meta.get("ignore"))
@@ -68,7 +72,7 @@ class EarlierAssignments:
         if alias != self._direct or not self.is_read_by(alias, value):
             return None
         copy = self._plan_ctx.track_temporary(value.copy())
-        reads = [one for one in iter_outer_columns(copy, self._namespace) if self._is_assigned(one, self._values)]
+        reads = self._list_assigned(copy, self._values)
         # In a subquery, the names of the earlier expression could refer to that query's tables.
         if not any(one.name.lower() in self._converted or one.find_ancestor(exp.Query) for one in reads):
             return None
@@ -76,9 +80,19 @@ class EarlierAssignments:
             one.meta[READS_NEW_VALUE] = True
         return copy
 
-    def _is_assigned(self, column: exp.Column, values: _Values) -> bool:
+    def _list_assigned(self, value: exp.Expression, values: _Values) -> list[exp.Column]:
+        """Return the names in `value` that refer to the direct table's columns among `values`."""
         direct = self._direct.lower()
-        return column.table.lower() in ("", direct) and (direct, column.name.lower()) in values
+        columns = (one for one in value.find_all(exp.Column) if one.table.lower() in ("", direct))
+        reads = [one for one in columns if (direct, one.name.lower()) in values and is_column_name(one)]
+        if not any(one.find_ancestor(exp.Query) for one in reads):
+            return reads
+        names = Names(value, self._plan_ctx)
+        names.add_ctes(self._statement.args.get("with_"))
+        names.add_joined(self._statement.this)
+        names.bind(value)
+        outer = {id(name) for name, _ in names.list_references(value)}
+        return [one for one in reads if id(one) in outer]
 
     def _is_stored_unchanged(self, value: exp.Expression, name: str) -> bool:
         """Return True for a column of the same type, for such a string after edits, and for integer arithmetic."""
@@ -117,21 +131,20 @@ class EarlierAssignments:
         return {column: expand() for column, expand in self._values.items()}
 
     def _substitute_all(self, alias: str, values: _Values, value: exp.Expression) -> exp.Expression:
-        def substitute(node: exp.Column) -> exp.Expression | None:
-            if not self._is_assigned(node, values):
-                return None
-            expand = values[self._direct.lower(), node.name.lower()]
-            if self._effects is not None and self._effects.is_stateful(expand()):
+        holder = exp.Paren(this=value.copy())
+        for node in self._list_assigned(holder.this, values):
+            earlier = values[self._direct.lower(), node.name.lower()]()
+            if self._effects is not None and self._effects.is_stateful(earlier):
                 # Evaluating the value again would repeat its effects.
                 if alias == self._direct:
                     node.meta[READS_NEW_VALUE] = True
-                return None
-            self._copied_nodes += len(list_nodes(expand()))
+                continue
+            self._copied_nodes += len(list_nodes(earlier))
             if self._copied_nodes > _MAX_COPIED_NODES:
                 raise stack_overrun_error()
-            return expand().copy()
-
-        return self._plan_ctx.track_temporary(replace_outer_columns(value, substitute, self._namespace))
+            substitute(node, earlier)
+        result: exp.Expression = holder.this.pop()
+        return self._plan_ctx.track_temporary(result)
 
     def _assigns_to(self, item: exp.Expression, alias: str) -> bool:
         if qualifier := str(item.this.text("table")):

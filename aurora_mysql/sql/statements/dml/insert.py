@@ -29,7 +29,6 @@ from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter, PutColumns
 from aurora_mysql.sql.statements.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
 from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
-from aurora_mysql.sql.statements.dml.view_definition import Namespace
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
 from aurora_mysql.sql.statements.row_writer.row_inserter import BATCH_ROWS, RowInserter
@@ -64,15 +63,11 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         plan.writer.add_partition_check(partition_condition(table, target.args["partition"]), plan_ctx)
     conflict = ast.args.get("conflict")
     if conflict is not None:
-        proposed = ProposedRow(
-            table, target.alias_or_name, columns, ast.meta.get("row_alias"), ast.meta.get("row_columns")
-        )
-        namespace = Namespace.of(plan_ctx)
-        assignments = [(item.this, proposed.rewrite(item.expression, namespace)) for item in conflict.expressions]
+        proposed = ProposedRow(ast, target, table, columns, plan_ctx)
         if isinstance(source, exp.Select):
-            source = proposed.add_select_items(source, [value for _, value in assignments], namespace)
+            proposed.add_select_items(source)
     if isinstance(source, exp.Values):
-        rows = [_get_row_values(row) for row in source.expressions]
+        rows = [get_row_values(row) for row in source.expressions]
         if not names and not any(rows):
             plan.targets = []
         for number, row in enumerate(rows, start=1):
@@ -98,14 +93,14 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     else:
         raise mysql_error(1064, "", 1)
     if conflict is not None:
+        both = proposed.build_input_table()
         plan.update = [
-            _compile_assignment(name, value, table, proposed.build_input_table(), plan_ctx)
-            for name, value in assignments
+            _compile_assignment(one.this, one.expression, table, both, plan_ctx) for one in conflict.expressions
         ]
     return plan
 
 
-def _get_row_values(row: exp.Expression) -> list[exp.Expression]:
+def get_row_values(row: exp.Expression) -> list[exp.Expression]:
     """Return the values of a row written as ``(1, 2)`` or ``ROW(1, 2)``."""
     cells: list[exp.Expression] = row.expressions if isinstance(row, exp.Tuple) else [row]
     single = cells[0] if len(cells) == 1 else None

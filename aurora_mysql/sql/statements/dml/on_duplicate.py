@@ -1,4 +1,4 @@
-"""Name resolution for ON DUPLICATE KEY UPDATE, whose expressions can read more than the existing row."""
+"""Rewrite the values of ON DUPLICATE KEY UPDATE, which can read more than the existing row, over one input row."""
 
 from __future__ import annotations
 
@@ -9,108 +9,120 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.parse.default_keyword import is_default
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import column_type_of
-from aurora_mysql.sql.statements.dml.view_definition import Namespace, iter_outer_columns
+from aurora_mysql.sql.statements.dml.names import (
+    Names,
+    Relation,
+    find_values_argument,
+    is_column_name,
+)
+from aurora_mysql.sql.statements.dml.table_aliases import use_table_name
 
 _VALUES_PREFIX = "values$"
 _SELECT_PREFIX = "select$"
 
 
-class ProposedRow:
-    """Resolves references to the row that was to be inserted: ``VALUES(c)`` and ``alias.c`` become `values$c`.
+def add_row_alias(names: Names, insert: exp.Expression, inserted: Sequence[str]) -> Relation | None:
+    """Add the table of ``VALUES ... AS alias (columns)``, whose columns rename those that are `inserted`."""
+    if not (alias := insert.meta.get("row_alias")):
+        return None
+    target = insert.this.this if isinstance(insert.this, exp.Schema) else insert.this
+    row = names.add_table(target, dict(zip(insert.meta["row_columns"], inserted, strict=False)))
+    row.alias, row.column_privilege = alias, None
+    return row
 
-    In INSERT ... SELECT, references to source columns become extra select items. `alias_columns` rename `targets`. Call
-    :meth:`rewrite` for each expression, then :meth:`add_select_items` and :meth:`set_extra_types` if there is a query,
-    then :meth:`build_input_table`.
+
+def add_source_tables(names: Names, insert: exp.Expression) -> None:
+    """Add the tables of INSERT ... SELECT, if the values can read them."""
+    if (select := _find_readable_source(insert)) is not None:
+        parts = {key: part for key, part in select.copy().args.items() if key in ("with_", "from_", "joins")}
+        names.add_query(exp.Select(expressions=[exp.Null()], **parts))
+
+
+def _find_readable_source(insert: exp.Expression) -> exp.Select | None:
+    query = insert.expression and unwrap(insert.expression)
+    return query if isinstance(query, exp.Select) and not any(map(query.args.get, ("group", "distinct"))) else None
+
+
+class ProposedRow:
+    """Rewrites the values of `insert` in place, over the columns of :meth:`build_input_table`.
+
+    ``VALUES(c)`` and ``alias.c`` become `values$c`. In INSERT ... SELECT, source columns become extra select items:
+    call :meth:`add_select_items` before the query is planned, and :meth:`set_extra_types` afterwards.
     """
 
     def __init__(
-        self,
-        table: Table,
-        name: str,
-        targets: Sequence[Column],
-        alias: str | None,
-        alias_columns: Sequence[str] | None,
+        self, insert: exp.Expression, target: exp.Table, table: Table, inserted: Sequence[Column], plan_ctx: PlanContext
     ) -> None:
-        self._table, self._name, self._alias = table, name, alias
+        self._table = table
         self._columns = [c for c in table.columns if c.name != HIDDEN_KEY]
-        self._alias_columns = {
-            column_alias.lower(): column.name
-            for column_alias, column in zip(alias_columns or (), targets, strict=False)
-        }
-        self._extra_items: dict[str, exp.Expression] = {}
+        self._extra_items: list[exp.Expression] = []
         self._extra_columns: list[Column] = []
+        conflict, alias = insert.args["conflict"], target.alias_or_name
+        nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
+        columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
+        row_alias, has_subquery = insert.meta.get("row_alias"), any(isinstance(node, exp.Query) for node in nodes)
+        # The common forms need no scopes: only the row alias leads away from the existing row.
+        if row_alias and not (has_subquery or insert.meta["row_columns"]):
+            for column in columns:
+                if column.table.lower() == row_alias.lower():
+                    self._read_proposed(column, column.name)
+        elif columns and (row_alias or _find_readable_source(insert)):
+            self._rewrite_columns(insert, target, columns, [column.name for column in inserted], plan_ctx)
+        for node in nodes:
+            if (argument := find_values_argument(node)) is not None:
+                if argument.text("table") not in ("", alias):
+                    raise mysql_error(1054, f"{argument.text('table')}.{argument.name}", "field list")
+                self._read_proposed(node, argument.name)
+        use_table_name(conflict, alias, table.name)
+
+    def _rewrite_columns(
+        self,
+        insert: exp.Expression,
+        target: exp.Table,
+        nodes: list[exp.Column],
+        inserted: list[str],
+        plan_ctx: PlanContext,
+    ) -> None:
+        names = Names(insert.args["conflict"], plan_ctx)
+        existing, row = names.add_table(target), add_row_alias(names, insert, inserted)
+        if any(node.find_ancestor(exp.Query) for node in nodes):
+            add_source_tables(names, insert)
+            for item in insert.args["conflict"].expressions:
+                names.bind(item.expression)
+        for node, column in [(node, names.find(node)) for node in nodes]:
+            relation = None if column is None else column.relation
+            if node.find_ancestor(exp.Query) and not any(relation is own for own in names.relations):
+                continue
+            if row is not None and (relation is row or node.table.lower() == row.alias.lower()):
+                found = row.find(node.name)
+                self._read_proposed(node, found.column.name if found and found.column else node.name)
+            elif relation is not existing and _find_readable_source(insert):
+                if node not in self._extra_items:
+                    self._extra_items.append(node)
+                node.replace(exp.column(f"{_SELECT_PREFIX}{self._extra_items.index(node)}", quoted=True))
+
+    def _read_proposed(self, node: exp.Expression, name: str) -> None:
+        if self._table.column(name) is None:
+            raise mysql_error(1054, name, "field list")
+        node.replace(exp.column(_VALUES_PREFIX + name, quoted=True))
 
     @property
     def extra_count(self) -> int:
-        """The number of items that :meth:`add_select_items` added."""
+        """The number of items that :meth:`add_select_items` adds."""
         return len(self._extra_items)
 
-    def rewrite(self, node: exp.Expression, namespace: Namespace) -> exp.Expression:
-        """Return `node` rewritten over the columns of :meth:`build_input_table`. Raises 1054."""
-        copy = node.copy()
-        for inner in copy.find_all(exp.Anonymous):
-            table = inner.expressions[0].text("table") if str(inner.this).upper() == "VALUES" else ""
-            if table and table != self._name:
-                raise mysql_error(1054, f"{table}.{inner.expressions[0].name}", "field list")
-        outer = {id(column) for column in iter_outer_columns(copy, namespace)}
-        return copy.transform(lambda part: self._rename(part, is_outer=id(part) in outer), copy=False)
-
-    def _rename(self, node: exp.Expression, *, is_outer: bool) -> exp.Expression:
-        name = None
-        if isinstance(node, exp.Anonymous) and str(node.this).upper() == "VALUES" and len(node.expressions) == 1:
-            name = node.expressions[0].name
-        elif isinstance(node, exp.Values) and len(node.expressions) == 1:
-            inner = node.expressions[0]
-            name = (inner.expressions[0] if isinstance(inner, exp.Tuple) else inner).name
-        elif is_outer and isinstance(node, exp.Column) and isinstance(node.this, exp.Identifier):
-            if self._alias and node.table.lower() == self._alias.lower():
-                name = self._alias_columns.get(node.name.lower(), node.name)
-            elif not node.table and self._table.column(node.name) is None:
-                name = self._alias_columns.get(node.name.lower())
-        if name is None:
-            return node
-        if self._table.column(name) is None:
-            raise mysql_error(1054, name, "field list")
-        return exp.column(_VALUES_PREFIX + name, quoted=True)
-
-    def add_select_items(
-        self, query: exp.Expression, values: Sequence[exp.Expression], namespace: Namespace
-    ) -> exp.Expression:
-        """Return `query` with an extra item for each source column in `values`, which are rewritten in place."""
-        if not isinstance(query, exp.Select) or query.args.get("group") or query.args.get("distinct"):
-            return query
-        extended = query.copy()
-        for value in values:
-            for node in list(iter_outer_columns(value, namespace)):
-                if not isinstance(node.this, exp.Identifier):
-                    continue
-                if node.name.startswith(_VALUES_PREFIX) or is_default(node):
-                    continue
-                is_target_column = (
-                    node.table.lower() == self._name.lower() if node.table else bool(self._table.column(node.name))
-                )
-                if is_target_column and node.db in ("", self._table.database):
-                    continue
-                name = self._name_extra_item(node)
-                if name not in self._extra_items:
-                    self._extra_items[name] = node.copy()
-                    extended.append("expressions", exp.alias_(node.copy(), name, quoted=True))
-                node.set("this", exp.to_identifier(name, quoted=True))
-                node.set("table", None)
-                node.set("db", None)
-        return extended
-
-    def _name_extra_item(self, node: exp.Column) -> str:
-        same = next((name for name, known in self._extra_items.items() if known == node), None)
-        return same or f"{_SELECT_PREFIX}{len(self._extra_items)}"
+    def add_select_items(self, query: exp.Select) -> None:
+        for number, item in enumerate(self._extra_items):
+            query.append("expressions", exp.alias_(item, f"{_SELECT_PREFIX}{number}", quoted=True))
 
     def set_extra_types(self, columns: Sequence[ResultColumn]) -> None:
         """Take the types of the added items from the query's columns."""
-        for name, column in zip(self._extra_items, columns[len(columns) - len(self._extra_items) :], strict=True):
-            self._extra_columns.append(Column(name, column_type_of(column)))
+        for number, column in enumerate(columns[len(columns) - self.extra_count :]):
+            self._extra_columns.append(Column(f"{_SELECT_PREFIX}{number}", column_type_of(column)))
 
     def build_input_table(self) -> Table:
         """Return a table with the existing row's columns, then the proposed row's, then the extra items."""

@@ -1,4 +1,4 @@
-"""Record the privileges that a write requires on its tables and views. Subqueries record theirs when translated."""
+"""Record the privileges that a write requires on its tables and views. Subqueries record theirs when bound."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
-from aurora_mysql.sql.parse.bare_calls import is_bare_call
-from aurora_mysql.sql.parse.default_keyword import is_default
-from aurora_mysql.sql.parse.joins import list_joins, list_tables
+from aurora_mysql.sql.statements.dml.names import is_column_name
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
 _QualifiedName = tuple[str, str]
 
@@ -69,93 +68,32 @@ def _list_implicit_columns(
 
 
 def _record_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> None:
-    source, using = tree.this, tree.args.get("using")
-    if using and not tree.args.get("tables"):
-        source = using[0]
-    joins = list_joins(source)
-    relations = {
-        node.alias_or_name.lower(): (node, (node.db or plan_ctx.database, node.name))
-        for node in filter_stored_relations(tree, list_tables(source))
-        if node.db or plan_ctx.database
-    }
+    tables = WriteTables(tree, plan_ctx)
     if isinstance(tree, exp.Update):
-        _record_update(tree, relations, plan_ctx)
+        written = [tables.find_owner(item.this) for item in tree.expressions]
+        for node, item in zip(written, tree.expressions, strict=True):
+            _require("UPDATE", node, plan_ctx, [item.this.name])
     else:
-        _record_delete(tree, relations, plan_ctx)
-    values = [item.expression for item in tree.expressions] if isinstance(tree, exp.Update) else []
-    read = [*values, *(tree.args.get(part) for part in ("where", "order")), *(join.args.get("on") for join in joins)]
-    for column in _iter_read_columns(read):
-        owner = _find_owner(column, relations, plan_ctx)
-        if owner is not None:
-            node, qualified = relations[owner]
-            with plan_ctx.needs.use_context(get_security_context(node)):
-                plan_ctx.require_on_columns("SELECT", *qualified, (column.name,))
-
-
-def _record_update(
-    tree: exp.Update, relations: dict[str, tuple[exp.Table, _QualifiedName]], plan_ctx: PlanContext
-) -> None:
-    written = set()
-    for item in tree.expressions:
-        owner = _find_owner(item.this, relations, plan_ctx)
-        if owner is not None:
-            written.add(owner)
-            node, qualified = relations[owner]
+        written = [*map(tables.find_deleted, tables.deleted)] or [*tables.stored]
+    for node in tables.stored:
+        is_written = any(node is other for other in written)
+        _require(tree.key.upper() if is_written else "SELECT", node, plan_ctx)
+        if is_written and not tables.deleted:
             mark_target(node)
-            with plan_ctx.needs.use_context(get_security_context(node)):
-                plan_ctx.require_on_table("UPDATE", *qualified)
-                plan_ctx.require_on_columns("UPDATE", *qualified, (item.this.name,))
-    _record_read_tables(relations, written, plan_ctx)
+    for column in _iter_read_columns(read for read, _ in tables.list_reads()):
+        _require("SELECT", tables.find_owner(column), plan_ctx, [column.name])
 
 
-def _record_delete(
-    tree: exp.Expression, relations: dict[str, tuple[exp.Table, _QualifiedName]], plan_ctx: PlanContext
+def _require(
+    privilege: str, node: exp.Expression | None, plan_ctx: PlanContext, columns: Iterable[str] | None = None
 ) -> None:
-    explicit = tree.args.get("tables") or ([tree.this, *_list_joined(tree.this)] if tree.args.get("using") else [])
-    written = {node.name.lower() for node in explicit} or set(relations)
-    for alias in written & relations.keys():
-        node, qualified = relations[alias]
-        if not explicit:
-            mark_target(node)
+    """Require a privilege on the table that `node` names, or on its `columns`."""
+    if node is not None and (database := node.text("db") or plan_ctx.database):
         with plan_ctx.needs.use_context(get_security_context(node)):
-            plan_ctx.require_on_table("DELETE", *qualified)
-    _record_read_tables(relations, written, plan_ctx)
-
-
-def _list_joined(source: exp.Expression) -> list[exp.Expression]:
-    return [join.this for join in source.args.get("joins") or []]
-
-
-def _record_read_tables(
-    relations: dict[str, tuple[exp.Table, _QualifiedName]], written: set[str], plan_ctx: PlanContext
-) -> None:
-    for alias, (node, qualified) in relations.items():
-        if alias not in written:
-            with plan_ctx.needs.use_context(get_security_context(node)):
-                plan_ctx.require_on_table("SELECT", *qualified)
-
-
-def _find_owner(
-    column: exp.Expression, relations: dict[str, tuple[exp.Table, _QualifiedName]], plan_ctx: PlanContext
-) -> str | None:
-    """Return the alias of the table or view that `column` belongs to."""
-    table = column.text("table").lower()
-    if table:
-        return table if table in relations else None
-    if len(relations) == 1:
-        return next(iter(relations))  # even if it has no such column
-    return next(
-        (a for a, qualified in relations.items() if column.name.lower() in _get_column_names(*qualified, plan_ctx)),
-        None,
-    )
-
-
-def filter_stored_relations(tree: exp.Expression, nodes: Iterable[exp.Expression]) -> list[exp.Table]:
-    """Return the nodes that name a table or view, excluding derived tables, JSON_TABLE and CTEs."""
-    with_ = tree.args.get("with_")
-    cte_names = {cte.alias.lower() for cte in with_.expressions} if with_ is not None else set()
-    named = (n for n in nodes if isinstance(n, exp.Table) and not isinstance(n.this, exp.JSONTable))
-    return [n for n in named if n.db or n.name.lower() not in cte_names]
+            if columns is None:
+                plan_ctx.require_on_table(privilege, database, node.name)
+            else:
+                plan_ctx.require_on_columns(privilege, database, node.name, columns)
 
 
 def _get_column_names(node: exp.Table, qualified: _QualifiedName, plan_ctx: PlanContext) -> set[str]:
@@ -166,8 +104,8 @@ def _get_column_names(node: exp.Table, qualified: _QualifiedName, plan_ctx: Plan
     return set() if relation is None else {column.name.lower() for column in relation.user_columns}
 
 
-def _iter_read_columns(nodes: Iterable[exp.Expression | None]) -> Iterator[exp.Column]:
+def _iter_read_columns(nodes: Iterable[exp.Expression]) -> Iterator[exp.Column]:
     for node in nodes:
-        for column in node.find_all(exp.Column) if node is not None else ():
-            if column.find_ancestor(exp.Query) is None and not is_default(column) and not is_bare_call(column):
+        for column in node.find_all(exp.Column):
+            if column.find_ancestor(exp.Query) is None and is_column_name(column):
                 yield column

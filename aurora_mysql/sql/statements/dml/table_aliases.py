@@ -6,58 +6,68 @@ The planners of writes identify a table by its alias in lower case, which is not
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections.abc import Iterator
 
 from sqlglot import exp
 
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.parse.joins import list_tables
-from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations
-from aurora_mysql.sql.statements.dml.view_definition import Namespace, get_column_names, iter_outer_columns
+from aurora_mysql.sql.statements.dml.names import Names
+from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
 
 def make_aliases_distinct(tree: exp.Expression, plan_ctx: PlanContext) -> None:
-    """Rename the tables and the references to them in place. A reference that stays ambiguous then names no table."""
-    using = tree.args.get("using")
-    groups: dict[str, list[exp.Expression]] = defaultdict(list)
-    for table in list_tables(using[0] if using else tree.this):
-        groups[table.alias_or_name.lower()].append(table)
-    targets = list(tree.args.get("tables") or (list_tables(tree.this) if using else ()))
-    for tables in groups.values():
-        if len(tables) > 1:
-            _rename(tree, tables, targets, plan_ctx)
+    """Rename the tables and the references to them in place. Raises 1052 for a reference that is ambiguous."""
+    tables = WriteTables(tree, plan_ctx)
+    namesakes = [node for node in tables.nodes if len(tables.list_named(node.alias_or_name)) > 1]
+    if not namesakes or len({(tables.get_database(node), node.alias_or_name) for node in namesakes}) < len(namesakes):
+        return  # the binder reports a duplicate
+    aliases = {id(node): f"{node.alias_or_name}#{number}" for number, node in enumerate(namesakes, 1)}
+    # Each table gets its own scope, because one scope refuses aliases that differ only in case.
+    names = Names(tree, plan_ctx)
+    names.add_ctes(tree.args.get("with_"))
+    renamed = {id(names.add_table(node)): aliases.get(id(node)) for node in tables.nodes}
+    for read, clause in tables.list_reads():
+        if read.find(exp.Query):
+            names.bind(read, clause)
+    clauses = {id(name): clause for read, clause in tables.list_reads() for name in read.find_all(exp.Column)}
+    for name, column in names.list_references(tree):
+        if name.table and (alias := renamed[id(column.relation)]):
+            names.refuse_ambiguous(name, clauses.get(id(name), "field list"))
+            point_to_alias(name, alias)
+    for target in tables.deleted:
+        if alias := aliases.get(id(tables.find_deleted(target))):
+            point_to_alias(target, alias)
+    for node in namesakes:
+        _set_alias(node, aliases[id(node)])
+    record_write_privileges(tree, plan_ctx)  # a name that matched no table may match one of the new aliases
 
 
-def _rename(
-    tree: exp.Expression, tables: list[exp.Expression], targets: list[exp.Expression], plan_ctx: PlanContext
-) -> None:
-    namespace, stored = Namespace.of(plan_ctx), {id(table) for table in filter_stored_relations(tree, tables)}
-    by_name = {
-        ((table.text("db") or plan_ctx.database) if id(table) in stored else "", table.alias_or_name): table
-        for table in tables
-    }
-    if len(by_name) < len(tables):
-        return  # the binder reports the duplicate
-    aliases = {key: f"{key[1]}#{number}" for number, key in enumerate(by_name, 1)}
+def point_to_alias(node: exp.Expression, alias: str) -> None:
+    """Make a column, or a target of DELETE, refer to the table `alias`."""
+    node.set("table" if isinstance(node, exp.Column) else "this", exp.to_identifier(alias, quoted=True))
+    node.set("db", None)
 
-    def find(database: str, name: str) -> list[tuple[str, str]]:
-        keys = [key for key in by_name if key[1].lower() == name.lower() and database in ("", key[0])]
-        return [key for key in keys if key[1] == name] or keys
 
-    def point(node: exp.Expression, part: str, keys: list[tuple[str, str]]) -> None:
-        if len(keys) == 1:
-            node.set(part, exp.to_identifier(aliases[keys[0]], quoted=True))
-            node.set("db", None)
+def _set_alias(table: exp.Expression, name: str) -> None:
+    alias = table.args.get("alias") or exp.TableAlias()
+    alias.set("this", exp.to_identifier(name, quoted=True))
+    table.set("alias", alias)
 
-    for column in list(iter_outer_columns(tree, namespace)):
-        keys = find(column.db, column.table)
-        if len(keys) > 1:
-            keys = [key for key in keys if column.name.lower() in get_column_names(by_name[key], namespace)]
-        point(column, "table", keys)
-    for target in targets:
-        keys = find(target.text("db"), target.name)
-        point(target, "this", [key for key in keys if len(keys) == 1 or key[0] == plan_ctx.database])
-    for key, table in by_name.items():
-        alias = table.args.get("alias") or exp.TableAlias()
-        alias.set("this", exp.to_identifier(aliases[key], quoted=True))
-        table.set("alias", alias)
+
+def iter_table_nodes(tree: exp.Expression) -> Iterator[exp.Expression]:
+    """Yield the nodes at any depth whose name or alias can qualify a column."""
+    return tree.find_all(exp.Table, exp.Subquery, exp.Lateral, exp.Values)
+
+
+def use_table_name(node: exp.Expression, alias: str, name: str) -> exp.Expression:
+    """Replace a unique `alias` by its table's `name` in place, as a `RowExpression` needs it, and return `node`."""
+    if alias != name:
+        # A table that has the name takes the alias in exchange, so that it doesn't capture the columns.
+        for table in iter_table_nodes(node):
+            if table.alias_or_name.lower() == name.lower():
+                _set_alias(table, alias)
+        for column in node.find_all(exp.Column):
+            if column.table.lower() in (alias.lower(), name.lower()):
+                point_to_alias(column, name if column.table == alias else alias)
+    return node

@@ -36,10 +36,10 @@ from aurora_mysql.sql.run.system_table_scan import load_system_tables
 from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
 from aurora_mysql.sql.statements.dml.bulk.update import BulkUpdate, ColumnAssignment
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
-from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.view_checks import substitute_new_values
+from aurora_mysql.sql.statements.dml.write_tables import filter_stored_relations
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
 from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, Computation, WritePlan
@@ -323,20 +323,15 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     return plan
 
 
-def stored_values(statement: exp.Expression) -> list[exp.Expression]:
-    """Return the expressions of the SET items, without ``LAST_INSERT_ID()`` around them and without DEFAULT."""
-    values = (unwrap_last_insert_id(item.expression)[0] for item in statement.expressions)
-    return [value for value in values if not is_default(value)]
-
-
 def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:
     relation = lookup_relation(node, plan_ctx.database, plan_ctx)
     return relation if isinstance(relation, View) else None
 
 
 def _strip_joins(node: exp.Expression) -> exp.Expression:
+    joins = node.args.pop("joins", None)  # copying them would take longer than copying the table
     copy = node.copy()
-    copy.set("joins", None)
+    node.set("joins", joins)
     return copy
 
 

@@ -1,165 +1,248 @@
-"""Rewrite INSERT, UPDATE and DELETE on a single-table view into statements on its base table.
+"""Rewrite an INSERT, UPDATE or DELETE that changes views into a statement on their base tables.
 
-With ``v AS SELECT a AS x FROM t WHERE b > 0``, ``UPDATE v SET x = 1`` becomes ``UPDATE t SET a = 1 WHERE b > 0``. The
-view must be a simple SELECT from one table or updatable view, and only bare columns can be assigned. WITH CHECK OPTION
-becomes a check on every written row. Join views are in join_view_writes.py, and statements on several
-tables in multi_table_views.py.
+With ``v AS SELECT a AS x FROM t WHERE b > 0``, ``UPDATE v SET x = 1`` becomes ``UPDATE t SET t.a = 1 WHERE t.b > 0``.
+The base table has columns that the view hides, so every name is resolved first and then written with its table. Only
+bare columns can be assigned, and only those of one table of a join view. WITH CHECK OPTION becomes a check on every
+written row.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.catalog.model import View
+from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.required_privileges import (
-    INVOKER,
+from aurora_mysql.sql.context.required_privileges import get_security_context
+from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
+from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
+from aurora_mysql.sql.statements.dml.names import (
+    Names,
+    Reference,
+    RelationColumn,
+    find_values_argument,
+    qualify,
+    substitute,
 )
-from aurora_mysql.sql.statements.dml.insert import InsertPlan
-from aurora_mysql.sql.statements.dml.join_view_writes import flatten_join_view, rewrite
-from aurora_mysql.sql.statements.dml.multi_table_views import rewrite_target_views
-from aurora_mysql.sql.statements.dml.privileges import filter_stored_relations, record_write_privileges
+from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
+from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
+from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes, point_to_alias, use_table_name
+from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
-from aurora_mysql.sql.statements.dml.view_definition import (
-    FlattenedView,
-    Namespace,
-    build_table_node,
-    check_view_valid,
-    flatten_view,
-    list_subquery_aliases,
-    map_to_base,
-    resolve_assignable,
-)
-from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
+from aurora_mysql.sql.statements.dml.view_definition import FlattenedView, flatten_view
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables, filter_stored_relations
 
 
-@dataclass
-class ViewWrite:
-    """The result of rewriting a statement. The caller passes the statement's plan to :meth:`finish`."""
-
-    bases: list[FlattenedView]
-
-    def finish(self, plan: Plan, plan_ctx: PlanContext) -> Plan:
-        """Add the views' CHECK OPTIONs to `plan` and return it."""
-        for base in self.bases:
-            writers: list[TableWriter] = []
-            if isinstance(plan, InsertPlan):
-                writers = [plan.writer]
-            elif isinstance(plan, UpdatePlan):
-                writers = [target.writer for alias, target in plan.by_alias.items() if alias == base.alias]
-            cascaded = False
-            for view, condition in base.where:
-                if condition is not None and (cascaded or view.check_option != "NONE"):
-                    for writer in writers:
-                        writer.add_view_check(
-                            f"{view.database}.{view.name}", _with_table_name(condition, base), plan_ctx
-                        )
-                cascaded = cascaded or view.check_option == "CASCADED"
-        return plan
-
-
-def _with_table_name(condition: exp.Expression, base: FlattenedView) -> exp.Expression:
-    """Return `condition` with the base table's name in place of its alias, as the check of a written row needs it."""
-    copy = condition.copy()
-    for column in copy.find_all(exp.Column):
-        if column.table == base.alias:
-            column.set("table", exp.to_identifier(base.table.name, quoted=True))
-    return copy
-
-
-def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> ViewWrite | None:
-    """Rewrite `tree` if it changes a view, and record the privileges required on the base tables.
-
-    Return None if the target is not a view or the plan needs no further changes.
+def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
+    """Rewrite `tree` in place, record the privileges for the base tables, and return the views that it changes.
 
     Raises:
-        MySQLError: 1288 or 1471 for a view that is not updatable, 1348 for a column that is an expression.
+        MySQLError: 1288 or 1471 for a target that is not updatable, 1348 for a computed column, 1356 for an invalid
+            view; 1393, 1394, 1395 or 1235 for what a join view doesn't allow; and the errors of expressions.
     """
-    target = tree.this.this if isinstance(tree.this, exp.Schema) else tree.this
-    if target.args.get("joins") or tree.args.get("tables") or tree.args.get("using"):
-        return _record_privileges(tree, rewrite_target_views(tree, plan_ctx), plan_ctx)
-    if not filter_stored_relations(tree, [target]):
-        return None
-    key = (target.db or plan_ctx.database, target.name)
-    view = plan_ctx.catalog.views.get(key)
-    if view is None or key in plan_ctx.catalog.tables:
-        return None
-    check_view_valid(view, plan_ctx)
-    base = flatten_view(view, plan_ctx.services)
-    statement_type = tree.key.upper()
-    if base is None:
-        joined = flatten_join_view(view, plan_ctx.services)
-        if joined is not None:
-            rewrite(tree, target, view, joined, plan_ctx)
-            record_write_privileges(tree, plan_ctx)
-            return None
-        raise mysql_error(1471 if statement_type == "INSERT" else 1288, target.alias_or_name, statement_type)
-    if statement_type == "INSERT":
-        _rewrite_insert(tree, target, base, plan_ctx)
-    else:
-        if base.table.name.lower() in list_subquery_aliases(tree):
-            base = flatten_view(view, plan_ctx.services, f"{base.table.name}#") or base
-        _rewrite_update_or_delete(tree, target, base, plan_ctx)
-    return _record_privileges(tree, [base], plan_ctx)
-
-
-def _record_privileges(tree: exp.Expression, bases: list[FlattenedView], plan_ctx: PlanContext) -> ViewWrite | None:
-    if not bases:
-        return None
-    record_write_privileges(tree, plan_ctx)
-    for base in bases:
-        _require_on_nested_views(base, tree.key.upper(), plan_ctx)
-    return ViewWrite(bases)
-
-
-def _require_on_nested_views(base: FlattenedView, privilege: str, plan_ctx: PlanContext) -> None:
-    """Require `privilege` on each view between the statement's target and the base table."""
-    actor = INVOKER
-    for number, (view, _) in enumerate(base.where):
-        if number:
+    changed = (_rewrite_insert if isinstance(tree, exp.Insert) else _rewrite_update_or_delete)(tree, plan_ctx)
+    if changed:
+        record_write_privileges(tree, plan_ctx)
+    for flat in changed:
+        for view, actor in () if flat.is_join else flat.views[1:]:
             with plan_ctx.needs.use_context(actor):
-                plan_ctx.require_on_table(privilege, view.database, view.name)
-        actor = actor.enter_view(view)
+                plan_ctx.require_on_table(tree.key.upper(), view.database, view.name)
+    return changed
 
 
-def _rewrite_insert(tree: exp.Expression, target: exp.Table, base: FlattenedView, plan_ctx: PlanContext) -> None:
-    names = [node.name for node in tree.this.expressions] if isinstance(tree.this, exp.Schema) else []
-    rows = tree.expression.expressions if isinstance(tree.expression, exp.Values) else []
-    only_defaults = bool(rows) and all(isinstance(row, exp.Tuple) and not row.expressions for row in rows)
-    columns = [resolve_assignable(name, base.columns).this for name in names or (() if only_defaults else base.names)]
-    tree.set("this", exp.Schema(this=build_table_node(base.table, "", base.actor), expressions=columns))
-    if tree.meta.get("row_alias") and not tree.meta.get("row_columns"):
-        tree.meta["row_columns"] = names or base.names
-    conflict = tree.args.get("conflict")
-    qualifiers = {"", target.name.lower()}
-    if isinstance(tree.expression, exp.Values) and tree.expression.find(exp.Column):
-        tree.set("expression", map_to_base(tree.expression, base, qualifiers, Namespace.of(plan_ctx)))
-    for item in conflict.expressions if conflict is not None else ():
-        item.set("this", resolve_assignable(item.this.name, base.columns))
-        for call in item.expression.find_all(exp.Anonymous):
-            if str(call.this).upper() == "VALUES" and len(call.expressions) == 1:
-                call.set("expressions", [resolve_assignable(call.expressions[0].name, base.columns).this])
-        item.set("expression", map_to_base(item.expression, base, qualifiers, Namespace.of(plan_ctx)))
+def add_view_checks(plan: Plan, changed: list[FlattenedView], plan_ctx: PlanContext) -> None:
+    """Add the CHECK OPTIONs of single-table views to `plan`. Those of a join view are part of its query."""
+    for flat in changed:
+        if isinstance(plan, InsertPlan | UpdatePlan) and not flat.is_join:
+            (table,) = flat.tables
+            writer = plan.writer if isinstance(plan, InsertPlan) else plan.by_alias[table.alias].writer
+            for view, condition in flat.checks:
+                check = use_table_name(condition.copy(), table.alias, table.name)
+                writer.add_view_check(f"{view.database}.{view.name}", check, plan_ctx)
 
 
-def _rewrite_update_or_delete(
-    tree: exp.Expression, target: exp.Table, base: FlattenedView, plan_ctx: PlanContext
+def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:
+    key = (node.db or plan_ctx.database, node.name)
+    return None if key in plan_ctx.catalog.tables else plan_ctx.catalog.views.get(key)
+
+
+def _list_aliases(tree: exp.Expression) -> set[str]:
+    return {node.alias_or_name.lower() for node in iter_table_nodes(tree)} | {tree.meta.get("row_alias", "").lower()}
+
+
+def _find_written_table(flat: FlattenedView, assigned: list[exp.Column]) -> exp.Table:
+    """Return the base table that has all the `assigned` columns. Raises 1393."""
+    aliases = {column.table for column in assigned}
+    if flat.is_join and len(aliases) != 1:
+        raise mysql_error(1393, flat.name)
+    return next(table for table in flat.tables if aliases <= {table.alias})
+
+
+def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
+    target, listed = (tree.this.this, tree.this.expressions) if isinstance(tree.this, exp.Schema) else (tree.this, [])
+    if not filter_stored_relations(tree, [target]) or (view := _find_view(target, plan_ctx)) is None:
+        return []
+    names = Names(tree, plan_ctx)
+    relation = names.add_table(target)
+    if (flat := flatten_view(view, _list_aliases(tree), plan_ctx)) is None:
+        raise mysql_error(1471, target.alias_or_name, "INSERT")
+    if flat.is_join:
+        _check_join_insert(tree, view, flat)
+    source = tree.expression
+    rows = list(map(get_row_values, source.expressions)) if isinstance(source, exp.Values) else []
+    inserted = [node.name for node in listed] or ([] if rows and not any(rows) else list(view.columns))
+    columns = list(map(flat.get_assignable, inserted))
+    table = _find_written_table(flat, columns)
+    values = [value for row in rows for value in row if value.find(exp.Column)]
+    for value in values:
+        names.bind(value)
+    references = [reference for value in values for reference in names.list_references(value)]
+    if tree.args.get("conflict") is not None:
+        references += _bind_on_duplicate(tree, names, flat, inserted)
+    for name, column in references:
+        if column.relation is relation:
+            substitute(name, flat.columns[column.name.lower()])
+        elif not name.table:
+            substitute(name, qualify(column))
+    if values:
+        use_table_name(source, table.alias, table.name)
+    tree.set("this", exp.Schema(this=table, expressions=[column.this for column in columns]))
+    for other in flat.tables:
+        if other is not table:
+            with plan_ctx.needs.use_context(get_security_context(other)):
+                plan_ctx.require_on_table("SELECT", other.db, other.name)
+    return [flat]
+
+
+def _check_join_insert(tree: exp.Expression, view: View, flat: FlattenedView) -> None:
+    if not isinstance(tree.this, exp.Schema):
+        raise mysql_error(1394, flat.name)
+    if tree.args.get("conflict") is not None or tree.meta.get("replace"):
+        raise mysql_error(1471, view.name, "INSERT")
+    if any(owner.check_option != "NONE" for owner, _ in flat.checks):
+        raise unsupported("INSERT into a view that joins WITH CHECK OPTION")
+
+
+def _bind_on_duplicate(tree: exp.Expression, names: Names, flat: FlattenedView, inserted: list[str]) -> list[Reference]:
+    """Rewrite the assigned columns and those of VALUES(), and return the other references."""
+    tree.meta["row_columns"] = tree.meta.get("row_columns") or inserted
+    add_row_alias(names, tree, inserted)
+    add_source_tables(names, tree)
+    references = []
+    for item in tree.args["conflict"].expressions:
+        item.set("this", flat.get_assignable(item.this.name))
+        for argument in list(filter(None, map(find_values_argument, item.expression.walk()))):
+            argument.replace(flat.get_assignable(argument.name).this)
+        names.bind(item.expression)
+        references += names.list_references(item.expression)
+    return references
+
+
+def _rewrite_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
+    tables = WriteTables(tree, plan_ctx)
+    views = {node.alias_or_name: view for node in tables.stored if (view := _find_view(node, plan_ctx))}
+    plain = {node.alias_or_name for node in tables.stored} - views.keys()
+    if len(plain) == len(tables.nodes) or not is_write_source(tables.source):
+        return []
+    is_alone = len(tables.nodes) == 1 and not tables.deleted
+    if not (views if is_alone else _may_change_others(tree, tables, plain, plan_ctx)):
+        return []
+    names = Names(tree, plan_ctx)
+    names.add_ctes(tree.args.get("with_"))
+    if is_alone:
+        targets = [names.add_table(tables.source).alias] * max(1, len(tree.expressions))
+    else:
+        names.add_joined(tables.source)
+        targets = [node.name for node in tables.deleted] or [_add_alias(item.this, names) for item in tree.expressions]
+        record_write_privileges(tree, plan_ctx)  # only the bound joins tell which table owns a column of USING
+    changed, taken = {}, _list_aliases(tree)
+    for alias in (node.alias_or_name for node in tables.nodes):
+        if alias in targets and alias not in plain:
+            if alias not in views or (flat := flatten_view(views[alias], taken, plan_ctx)) is None:
+                raise mysql_error(1288, alias, tree.key.upper())
+            if flat.is_join:
+                _prepare_join_update(tree, flat, is_alone=is_alone)
+            changed[alias] = flat
+    if changed:
+        _rewrite_names(tree, tables, names, changed, targets)
+    for node in tables.nodes:
+        if node.alias_or_name in changed:
+            _replace_view(tree, node, changed[node.alias_or_name], is_alone=is_alone)
+    return list(changed.values())
+
+
+def _may_change_others(tree: exp.Expression, tables: WriteTables, plain: set[str], plan_ctx: PlanContext) -> bool:
+    """Return False if a multi-table statement evidently changes only the base tables `plain`, and need not be bound."""
+    if {node.name for node in tables.deleted} | {item.this.table for item in tree.expressions} <= plain:
+        return False
+    if tables.deleted or len(plain) < len(tables.stored):
+        return True
+    stored = [plan_ctx.catalog.tables.get((tables.get_database(node), node.name)) for node in tables.stored]
+    return not all(any(table and table.column(item.this.name) for table in stored) for item in tree.expressions)
+
+
+def _add_alias(name: exp.Column, names: Names) -> str:
+    """Qualify an assigned column with the alias of its table, and return that. Raises 1052, 1054."""
+    if (column := names.look_up(name)) is None:
+        raise mysql_error(1054, name.sql(dialect="mysql").replace("`", ""), "field list")
+    point_to_alias(name, qualify(column).table)
+    return name.table
+
+
+def _prepare_join_update(tree: exp.Expression, flat: FlattenedView, *, is_alone: bool) -> None:
+    """Check that `tree` may change a join view, and pass the view's CHECK OPTIONs to the planner."""
+    if isinstance(tree, exp.Delete):
+        raise mysql_error(1395, flat.name)
+    if not is_alone:
+        raise unsupported("UPDATE of a join view among several tables")
+    if tree.args.get("order") or tree.args.get("limit"):
+        raise mysql_error(1221, "UPDATE", "ORDER BY" if tree.args.get("order") else "LIMIT")
+    _find_written_table(flat, [flat.get_assignable(item.this.name) for item in tree.expressions])
+    tree.meta["view_checks"] = [(f"{view.database}.{view.name}", condition) for view, condition in flat.checks]
+
+
+def _rewrite_names(
+    tree: exp.Expression, tables: WriteTables, names: Names, changed: dict[str, FlattenedView], targets: list[str]
 ) -> None:
-    qualifiers = {"", target.alias_or_name.lower()}
-    for item in tree.expressions if isinstance(tree, exp.Update) else ():
-        item.set("this", resolve_assignable(item.this.name, base.columns))
-        item.set("expression", map_to_base(item.expression, base, qualifiers, Namespace.of(plan_ctx)))
-    tree.set("this", build_table_node(base.table, base.alias, base.actor))
-    order = tree.args.get("order")
-    if order is not None:
-        tree.set("order", map_to_base(order, base, qualifiers, Namespace.of(plan_ctx)))
-    elif base.order is not None:
-        tree.set("order", base.order.copy())
-    conditions = [exp.Paren(this=c.copy()) for _, c in base.where if c is not None]
-    where = tree.args.get("where")
-    if where is not None:
-        conditions.insert(0, exp.Paren(this=map_to_base(where.this, base, qualifiers, Namespace.of(plan_ctx))))
-    if conditions:
-        tree.set("where", exp.Where(this=exp.and_(*conditions, copy=False) if len(conditions) > 1 else conditions[0]))
+    """Express the statement's names in terms of base tables. `targets` has the table of each SET item."""
+
+    def expand(column: RelationColumn) -> exp.Expression:
+        name = qualify(column)
+        return changed[name.table].columns[name.name.lower()].copy() if name.table in changed else name
+
+    assigned = [
+        changed[alias].get_assignable(item.this.name) if alias in changed else exp.column(item.this.name, alias)
+        for item, alias in zip(tree.expressions, targets, strict=False)
+    ]
+    for read, clause in tables.list_reads():
+        if clause != "on clause":  # bound with its join
+            names.bind(read, clause)
+    for name, column in names.list_references(tree):
+        substitute(name, expand(column))
+    for item, name in zip(tree.expressions, assigned, strict=True):
+        item.set("this", name)
+    for join in list_joins(tables.source):
+        for left, right in names.list_equated(join):
+            join.set("using", None)
+            join.set("method", None)
+            join.on(exp.EQ(this=expand(left), expression=expand(right)), copy=False)
+    for node in tables.deleted:
+        if node.name in changed:
+            point_to_alias(node, changed[node.name].tables[0].alias)
+
+
+def _replace_view(tree: exp.Expression, node: exp.Expression, flat: FlattenedView, *, is_alone: bool) -> None:
+    """Put the base tables in the place of `node`, and add the view's conditions and order."""
+    first, *others = flat.tables
+    first.set("joins", [exp.Join(this=other) for other in others] or node.args.get("joins"))
+    node.replace(first)
+    # On the optional side of an outer join, the conditions belong to that join.
+    outer_join = find_outer_join(first)
+    for condition in flat.conditions:
+        if outer_join is not None:
+            outer_join.on(condition.copy(), copy=False)
+        else:
+            where = tree.args.get("where")
+            tree.set("where", exp.Where(this=exp.and_(where and where.this, condition.copy(), copy=False)))
+    if is_alone and not others and flat.order is not None and not tree.args.get("order"):
+        tree.set("order", flat.order.copy())

@@ -33,6 +33,19 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "UPDATE shop.item, own.item SET shop.item.id = 2", 1142),
         ("admin", "SELECT * FROM shop.item", [(1, "tea")]),
     ],
+    "a target needs its privilege whichever name leads to it": [
+        ("admin", "GRANT SELECT ON shop.item TO ann", None),
+        ("ann", "CREATE TABLE own.item (id INT PRIMARY KEY)", None),
+        ("ann", "CREATE VIEW own.ids AS SELECT id FROM own.item", None),
+        ("ann", "UPDATE own.ids RIGHT JOIN shop.item USING (id) SET id = 2", 1142),
+        ("ann", "UPDATE shop.item, own.item SET `item#1`.id = 2", 1142),
+        ("ann", "DELETE `item#1` FROM shop.item, own.item", 1142),
+    ],
+    "a write reads only the granted columns of a view": [
+        ("admin", "GRANT UPDATE, SELECT (id) ON shop.listed TO ann", None),
+        ("ann", "UPDATE shop.listed SET id = (SELECT id)", None),
+        ("ann", "UPDATE shop.listed SET id = (SELECT LENGTH(name))", 1143),
+    ],
     "a temporary table needs nothing": [
         ("ann", "CREATE TEMPORARY TABLE shop.item (id INT PRIMARY KEY, a INT)", None),
         ("ann", "INSERT INTO shop.item VALUES (7, 7), (8, 8)", None),

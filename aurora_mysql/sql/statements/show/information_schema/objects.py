@@ -15,7 +15,7 @@ from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable, SystemTables
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.printer import type_text
-from aurora_mysql.sql.statements.dml.join_view_writes import is_updatable
+from aurora_mysql.sql.statements.dml.view_definition import is_updatable
 from aurora_mysql.sql.statements.show.create_statements import (
     column_key,
     default_text,
@@ -285,7 +285,7 @@ def _views(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         ("def", v.database, v.name,
          view_text(v, ctx, services, qualified=True)[0] if visibility.can_see_view_definition(v) else "",
-         v.check_option, "YES" if is_updatable(v, services) else "NO", v.definer, v.security, v.charset,
+         v.check_option, "YES" if is_updatable(v, ctx, services) else "NO", v.definer, v.security, v.charset,
          v.collation)
         for v in catalog.views.values()
         if visibility.can_see_table(v.database, v.name)
