@@ -9,6 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.statements.dml.names import is_column_name
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
@@ -106,6 +107,6 @@ def _get_column_names(node: exp.Table, qualified: _QualifiedName, plan_ctx: Plan
 
 def _iter_read_columns(nodes: Iterable[exp.Expression]) -> Iterator[exp.Column]:
     for node in nodes:
-        for column in node.find_all(exp.Column):
-            if column.find_ancestor(exp.Query) is None and is_column_name(column):
+        for column in list_nodes(node):
+            if isinstance(column, exp.Column) and column.find_ancestor(exp.Query) is None and is_column_name(column):
                 yield column

@@ -19,8 +19,10 @@ from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 def make_aliases_distinct(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     """Rename the tables and the references to them in place. Raises 1052 for a reference that is ambiguous."""
     tables = WriteTables(tree, plan_ctx)
+    if len({node.alias_or_name.lower() for node in tables.nodes}) == len(tables.nodes):
+        return
     namesakes = [node for node in tables.nodes if len(tables.list_named(node.alias_or_name)) > 1]
-    if not namesakes or len({(tables.get_database(node), node.alias_or_name) for node in namesakes}) < len(namesakes):
+    if len({(tables.get_database(node), node.alias_or_name) for node in namesakes}) < len(namesakes):
         return  # the binder reports a duplicate
     aliases = {id(node): f"{node.alias_or_name}#{number}" for number, node in enumerate(namesakes, 1)}
     # Each table gets its own scope, because one scope refuses aliases that differ only in case.

@@ -6,6 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.trees import list_nodes
 
 
 def is_write_source(node: exp.Expression) -> bool:
@@ -20,6 +21,8 @@ def refuse_read_target(tree: exp.Expression, plan_ctx: PlanContext) -> None:
 
     Reading that table through a derived table or CTE is allowed, because MySQL materializes those first.
     """
+    if exp.Select not in map(type, list_nodes(tree)):
+        return
     top_level: dict[str, exp.Table] = {}
     read: set[tuple[str, str]] = set()
     for table in tree.find_all(exp.Table):

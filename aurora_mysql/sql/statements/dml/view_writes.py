@@ -141,9 +141,9 @@ def _bind_on_duplicate(tree: exp.Expression, names: Names, flat: FlattenedView, 
 def _rewrite_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> list[FlattenedView]:
     tables = WriteTables(tree, plan_ctx)
     views = {node.alias_or_name: view for node in tables.stored if (view := _find_view(node, plan_ctx))}
-    plain = {node.alias_or_name for node in tables.stored} - views.keys()
-    if len(plain) == len(tables.nodes) or not is_write_source(tables.source):
+    if (not views and len(tables.stored) == len(tables.nodes)) or not is_write_source(tables.source):
         return []
+    plain = {node.alias_or_name for node in tables.stored} - views.keys()
     is_alone = len(tables.nodes) == 1 and not tables.deleted
     if not (views if is_alone else _may_change_others(tree, tables, plain, plan_ctx)):
         return []
