@@ -123,7 +123,7 @@ def templates() -> list[str]:
 def _call_templates(function: Function) -> Iterator[str]:
     """Yield calls that vary the first two arguments together, and each later argument alone."""
     name = function.names[0]
-    if function.duckdb_syntax_hook is not None or name in _LEFT_OUT or _SPATIAL.match(name) or not name.isidentifier():
+    if function.is_special or name in _LEFT_OUT or _SPATIAL.match(name) or not name.isidentifier():
         return
     most = min(function.max_args, _MAX_ARGUMENTS if function.args and not function.rest else max(function.min_args, 2))
     for count in range(max(function.min_args, 1), most + 1):

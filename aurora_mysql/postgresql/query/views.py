@@ -19,8 +19,8 @@ from aurora_mysql.postgresql.query.privileges import (
     list_columns,
 )
 from aurora_mysql.postgresql.statement import Needs, Session, Statement
-from aurora_mysql.sql.bind.output import SelectSql
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
+from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.ddl.printer import backtick
@@ -34,7 +34,7 @@ _PARAMETER = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+"|\$(\d+)""")
 class BoundViews:
     """The queries of a statement's views for one execution, and the values of their parameters."""
 
-    selects: dict[int, tuple[SelectSql, Sequence[int]]] = field(default_factory=dict)
+    selects: dict[int, tuple[CompiledQuery, Sequence[int]]] = field(default_factory=dict)
     values: list[Any] = field(default_factory=list)
 
     def check_current(self, session: Session) -> None:
@@ -71,20 +71,20 @@ async def bind_views(session: Session, statement: Statement, views: Mapping[int,
             feature = "a view that uses stored functions, system tables, SLEEP() or named locks"
             raise unsupported(feature, "Read it through the MySQL endpoint.")
         sql = _renumber(select.sql, lambda number: number + len(bound.values))
-        bound.selects[oid] = replace(select, sql=sql), sorted(numbers)
+        bound.selects[oid] = replace(select, duckdb=replace(select.lower(), sql=sql)), sorted(numbers)
         bound.values += bind_sources(select.sources, session.ctx, session.ctx.transaction, ())
     return bound
 
 
 def _translate(
     session: Session, statement: Statement, relation: Relation, numbers: Sequence[int]
-) -> tuple[SelectSql, Sequence[ContextPrivileges]]:
+) -> tuple[CompiledQuery, Sequence[ContextPrivileges]]:
     items = ", ".join(backtick(get_source_name(relation, number)) for number in numbers) or "1"
     sql = f"SELECT {items} FROM {backtick(relation.source.database)}.{backtick(relation.source.name)}"
     plan_ctx = session.executor.planning.context(session.ctx, sql, ())
     plan_ctx.catalog = statement.schema.catalog
     with plan_ctx.planning():
-        return translate_select(plan_ctx.track_temporary(parse_one_mysql(sql, [])), plan_ctx), plan_ctx.needs.collect()
+        return compile_select(plan_ctx.track_temporary(parse_one_mysql(sql, [])), plan_ctx), plan_ctx.needs.collect()
 
 
 def _renumber(sql: str, renumber: Callable[[int], int]) -> str:

@@ -29,7 +29,7 @@ from aurora_mysql.postgresql.translate.values import (
     parse_text,
     remove_time_zone,
 )
-from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 
 CALL_FUNCTION = "pg_call"
 #: Tests set this variable to check that native functions are only an optimization.
@@ -71,7 +71,7 @@ class Translation:
         self.uses_native_functions = not os.environ.get(MIRROR_ONLY_VARIABLE)
         self.params: Sequence[Value] = ()
         #: For each view's object id, its query and the attribute numbers of that query's columns.
-        self.views: Mapping[int, tuple[SelectSql, Sequence[int]]] = {}
+        self.views: Mapping[int, tuple[CompiledQuery, Sequence[int]]] = {}
         self.tables: dict[int, Table] = {}
         self.relations: dict[str, Any] = {}
         self.calls: dict[Call, int] = {}

@@ -26,7 +26,7 @@ class ColumnNames:
 
     def __init__(self, root: exp.Expression, sql_text: str, params: Sequence[Value] = ()) -> None:
         self._sql, self._params = sql_text, params
-        #: Each SELECT and its number of items, recorded before the translator can change the tree.
+        #: Each SELECT and its number of items, recorded before the binder can change the tree.
         self._selects = [(id(select), len(select.expressions)) for select in _selects_in_text_order(root)]
         self._spelled_end = 0
 

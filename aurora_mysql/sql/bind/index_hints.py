@@ -24,9 +24,11 @@ def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | Non
 
 def list_ignored_indexes(table: Table, node: exp.Table) -> frozenset[str]:
     """Return the lower-case names of the indexes that the hints of a table exclude. A hint may abbreviate a name."""
+    if not node.args.get("hints"):
+        return frozenset()
     names = [index.name.lower() for index in table.indexes]
     allowed, ignored = None, set[str]()
-    for hint in node.args.get("hints") or ():
+    for hint in node.args["hints"]:
         given = [one.name.lower() for one in hint.expressions]
         matches = {
             name for name in names for one in given if name == one or (one not in names and name.startswith(one))

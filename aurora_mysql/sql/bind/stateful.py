@@ -8,45 +8,43 @@ computes the stateful ones from that query's rows.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from dataclasses import dataclass, field
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import unsupported
-from aurora_mysql.sql.bind.operations.nodes import get_bound
-from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bind.output import OutputColumn, select_item
+from aurora_mysql.sql.bind.columns import bind_stored_column
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.output import describe_item
+from aurora_mysql.sql.bind.row_forms.single_node import compute_in_duckdb
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupedColumn, GroupKey, RollupFlags
+from aurora_mysql.sql.bound_tree.operators import DuckDBCall
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.bound_tree.query_tree import Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Source
-from aurora_mysql.sql.functions.aggregates import call_name
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import STATE, Dependencies, list_parts
 from aurora_mysql.sql.plan.joins import AccessPlanner
 
 #: A key in the meta of a column node: it reads the value that UPDATE has just assigned to the column.
 READS_NEW_VALUE = "reads_new_value"
-#: A key in the meta of a placeholder node: the index of a parameter, and a `TypedSql` that describes its value.
+#: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = "outer_value"
-#: These nodes evaluate only some of their operands.
-_LAZY_NODES, _LAZY_CALLS = (exp.And, exp.Or, exp.Case, exp.If), ("coalesce", "ifnull", "elt")
-
-#: The nodes of a subquery that read the enclosing query's row, with their translations.
-OuterReads = Sequence[tuple[exp.Expression, TypedSql]]
-
-
-class Condition(NamedTuple):
-    sql: str
-    bound: Expr
+#: These operations evaluate only some of their operands.
+_LAZY_OPERATIONS = frozenset(("and", "or", "case", "if", "coalesce", "ifnull", "elt"))
+#: These nodes don't compute their values from those that their arguments have in the current row.
+_GROUP_VALUES = GroupKey, GroupedColumn, RollupFlags, BoundAggregate, BoundWindow
+#: The nodes of a subquery that read the enclosing query's row, with their bound nodes.
+OuterReads = Sequence[tuple[exp.Expression, BoundExpr]]
 
 
 @dataclass(eq=False)
 class StatefulStatement:
-    """What the translator must know about a stateful statement, and what it records about the outermost block.
+    """What the binder must know about a stateful statement, and what it records about the outermost block.
 
     Attributes:
         variables: the user variables that change from row to row.
@@ -73,12 +71,12 @@ class StatefulStatement:
         #: The row of UPDATE with the assignments so far.
         self.new_row = Source("")
         #: DuckDB's form of single nodes, for values that the row executor can't compute.
-        self.fallbacks: dict[Expr, tree.PythonCall] = {}
-        #: The translations of the block's nodes and of its subqueries' outer reads, by id().
-        self.translated: dict[int, TypedSql] = {}
+        self.fallbacks: dict[Expr, DuckDBCall] = {}
+        #: The bound nodes of the block's syntax nodes and of its subqueries' outer reads, by id().
+        self.bound: dict[int, BoundExpr] = {}
         self.outer_reads: set[int] = set()
-        #: The translations of bound nodes, for single rows and for groups.
-        self._sql: tuple[dict[Expr, TypedSql], dict[Expr, TypedSql]] = {}, {}
+        #: The bound node of each row form, for single rows and for groups.
+        self._nodes: tuple[dict[Expr, BoundExpr], dict[Expr, BoundExpr]] = {}, {}
         #: The result of the division.
         self.inputs = Inputs()
         self.select: Select | None = None
@@ -90,33 +88,28 @@ class StatefulStatement:
     def break_cycles(self) -> None:
         self.scope = None
 
-    def record(self, site: Site, e: TypedSql, compute_in_duckdb: Callable[[Site], Expr | None]) -> None:
-        """Remember the translation `e` of a node."""
-        scope, bound = site.scope, e.bound
-        if id(site.node) in self.outer_reads or scope is self.scope:
-            self.translated[id(site.node)] = e
-        if scope is not self.scope or bound is None:
+    def record(self, context: BindContext, node: exp.Expression, scope: Scope, e: BoundExpr) -> None:
+        """Remember that `node` has been bound to `e`."""
+        if id(node) in self.outer_reads or scope is self.scope:
+            self.bound[id(node)] = e
+        if scope is not self.scope or (value := e.row_form) is None:
             return
         is_grouped = scope.group is not None and not scope.aggregate_depth
-        self._sql[is_grouped][bound] = replace(e, sql=site.translator.expand_shared(e.sql))
-        is_lazy = isinstance(site.node, _LAZY_NODES) or call_name(site.node) in _LAZY_CALLS
-        is_new = not any(bound is operand.bound for _, operand in site.operands)
-        if site.operands and is_new and not is_lazy and not isinstance(bound, tree.Aggregate | tree.WindowCall):
-            has_effect = isinstance(bound, tree.PythonCall) and (bound.is_stateful or bound.function.may_wait)
-            if not has_effect and isinstance(fallback := compute_in_duckdb(site), tree.PythonCall):
-                self.fallbacks[bound] = fallback
+        self._nodes[is_grouped][value] = e
+        if value not in self.fallbacks and _needs_fallback(e):
+            fallback = compute_in_duckdb(context, e, is_final=True)
+            if fallback is not None:
+                self.fallbacks[value] = fallback
 
     def supply(self, node: exp.Expression, columns: Sequence[OutputColumn]) -> Select:
-        """Return the bound tree of a subquery of the block, which runs as a statement of its own."""
-        reads = [(part, self.translated[id(part)]) for part in list_nodes(node) if id(part) in self.outer_reads]
-        arguments = tuple(get_bound(e) for _, e in reads)
+        """Return the row form of a subquery of the block, which runs as a statement of its own."""
+        reads = [(part, self.bound[id(part)]) for part in list_nodes(node) if id(part) in self.outer_reads]
+        arguments = tuple(get_row_form(e) for _, e in reads)
         source = SuppliedSource("", self.make_loader(node, reads), len(columns), arguments, self.is_stateful(node))
         items = (tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns))
         return Select(sources=source, items=tuple(items))
 
-    def add_inputs(
-        self, roots: Iterable[Expr], read_column: Callable[[tree.ColumnRef], TypedSql | None], *, is_grouped: bool
-    ) -> None:
+    def add_inputs(self, roots: Iterable[Expr], *, is_grouped: bool) -> None:
         """Make inputs of the largest parts of `roots` that are not stateful. With `is_grouped`, of groups."""
         pending: list[Expr | tree.Query] = list(roots)
         seen, dependencies = set[Expr | tree.Query](), Dependencies()
@@ -127,11 +120,21 @@ class StatefulStatement:
             seen.add(node)
             e, reads = None, dependencies.find(node)
             if isinstance(node, Expr) and STATE not in reads and not any(one is self.new_row for one, _ in reads):
-                e = self._sql[is_grouped].get(node) or (read_column(node) if isinstance(node, tree.ColumnRef) else None)
+                e = self._nodes[is_grouped].get(node) or self._try_read_column(node, is_grouped=is_grouped)
             if e is None or not isinstance(node, Expr):
                 pending += list_parts(node)
             else:
-                self.inputs.add(node, *select_item("", e, merged=True))
+                self.inputs.add(node, e, describe_item("", e, merged=True))
+
+    def _try_read_column(self, value: Expr, *, is_grouped: bool) -> BoundExpr | None:
+        """Return the stored value if `value` is a column of the block."""
+        assert self.scope is not None
+        if isinstance(value, tree.ColumnRef) and value.position != tree.ROW_NUMBER:
+            for relation in self.scope.relations:
+                if relation.source is value.source:
+                    e = bind_stored_column(relation.columns[value.position])
+                    return GroupedColumn("grouped_column", e.type, (e,), block=self.scope.block) if is_grouped else e
+        return None
 
     def make_planner(self) -> AccessPlanner:
         """Return a planner for which each input is a column."""
@@ -144,12 +147,12 @@ class Inputs:
     def __init__(self) -> None:
         self.source = SuppliedSource("", PythonFunction(_read_batch, may_wait=True), 0, is_batched=True)
         self.columns: dict[Expr, tree.ColumnRef] = {}
-        self.items: list[tuple[str, OutputColumn]] = []
+        self.items: list[tuple[BoundExpr, OutputColumn]] = []
 
-    def add(self, node: Expr | None, sql: str, column: OutputColumn) -> None:
+    def add(self, node: Expr | None, e: BoundExpr, column: OutputColumn) -> None:
         if node is not None:
             self.columns[node] = tree.ColumnRef(node.type, source=self.source, position=len(self.items))
-        self.items.append((sql, column))
+        self.items.append((e, column))
 
 
 async def _read_batch(run: tree.Run) -> object:
@@ -157,13 +160,13 @@ async def _read_batch(run: tree.Run) -> object:
     return await run.read_batch()
 
 
-def read_stored_column(scope: Scope, ref: tree.ColumnRef) -> TypedSql | None:
-    """Return the SQL of a column of the block, as it is stored."""
-    relation = next((one for one in scope.relations if one.source is ref.source), None)
-    if relation is None or ref.position == tree.ROW_NUMBER:
-        return None
-    column = relation.columns[ref.position]
-    return TypedSql(column.sql, column.type)
+def _needs_fallback(e: BoundExpr) -> bool:
+    """Return True if the row executor computes `e` from all its arguments, without an effect."""
+    value = e.row_form
+    if not e.args or e.operation in _LAZY_OPERATIONS or isinstance(e, _GROUP_VALUES):
+        return False
+    has_effect = isinstance(value, tree.PythonCall) and (value.is_stateful or value.function.may_wait)
+    return not (has_effect or isinstance(value, DuckDBCall) or any(value is arg.row_form for arg in e.args))
 
 
 def refuse_form() -> Exception:

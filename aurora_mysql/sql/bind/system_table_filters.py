@@ -6,11 +6,13 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
+from aurora_mysql.sql.bound_tree.queries import BoundTable, SystemTableRead
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.builder import Builder, NameSource, SystemTableUse
-from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.result import Value
 
@@ -25,12 +27,18 @@ _FIELDS = {
 _MAX_LOADED_ROWS = 2000
 
 
-def push_down_names(condition: exp.Expression, scope: Scope, builder: Builder) -> None:
-    """Record the names that a translated WHERE clause requires, so that rows of other objects are not generated.
+def use_system_table(context: BindContext, relation: object) -> SystemTableUse:
+    """Record that the statement reads rows that come from Python."""
+    context.relations.append(use := SystemTableUse(f"virtual{len(context.relations) + 1}", relation))
+    return use
+
+
+def push_down_names(condition: exp.Expression, scope: Scope, tables: Sequence[BoundTable]) -> None:
+    """Record the names that a bound WHERE clause requires, so that rows of other objects are not generated.
 
     This also holds on the nullable side of an outer join, because an equality rejects the rows that are all NULL.
     """
-    uses = {use.sql_alias: use for use in builder.relations if use.sql_alias}
+    uses = {t.relation: t.use for t in tables if isinstance(t, SystemTableRead) and t.use.relation.filtered_rows}
     for node in conjuncts(condition) if uses else ():
         if type(node) is not exp.EQ:
             continue
@@ -40,7 +48,7 @@ def push_down_names(condition: exp.Expression, scope: Scope, builder: Builder) -
             column, source = scope.find(side.name, side.table, side.db), _try_name_source(value)
             if column is None or column.relation is None or source is None:
                 continue
-            if (use := uses.get(column.relation.sql_alias)) is not None:
+            if (use := uses.get(column.relation)) is not None:
                 use.names[_FIELDS[side.name.lower()]] = source
 
 

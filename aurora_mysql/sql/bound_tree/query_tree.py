@@ -27,11 +27,11 @@ UNSUPPORTED_QUERY = UnsupportedQuery()
 
 @dataclass(frozen=True, slots=True, eq=False)
 class DerivedSource(Source):
-    """A view, a derived table or a CTE. `readers` has the sources that read the same CTE."""
+    """A view, a derived table or a CTE. `readers` has the aliases of the sources that read the same CTE."""
 
     query: Query
     width: int
-    readers: list[DerivedSource] = field(default_factory=list)
+    readers: list[str] = field(default_factory=list)
     is_view: bool = False
 
 

@@ -1,4 +1,4 @@
-"""The interface for read offload: the writer sends a translated DuckDB query and receives wire-encoded rows.
+"""The interface for read offload: the writer sends a DuckDB query and receives wire-encoded rows.
 
 The writer has resolved names, privileges and types against catalog `version`. The reader must have the same catalog and
 must have applied everything up to `lsn`.
@@ -27,7 +27,7 @@ _COLUMN_FIELDS = (
 
 @dataclass(frozen=True, slots=True)
 class ReadRequest:
-    """A translated SELECT. The field names are sent between processes and must not change.
+    """A lowered SELECT. The field names are sent between processes and must not change.
 
     `tokens` are the positions in `params` of the diagnostics token, which routes warnings to the session. `tables` are
     ids. `columns` and `binary` select the row encoding. `assumed` lists the letter case assumptions that must also hold
@@ -66,7 +66,7 @@ class ReadRequest:
 
 
 class ReadOffloader(Protocol):
-    """Runs a translated SELECT on a reader instance."""
+    """Runs a lowered SELECT on a reader instance."""
 
     async def read(self, ctx: SessionContext, request: ReadRequest) -> ProjectedStream[EncodedRows] | None:
         """Return the rows, or None without side effects if no reader can run the query now.

@@ -12,7 +12,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import diagnostics
+from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.statements.admin.action import ActionPlan

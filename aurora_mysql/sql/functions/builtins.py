@@ -32,8 +32,8 @@ def find_function(node: exp.Expression) -> Function | None:
     """Return the built-in scalar function that `node` calls, if any."""
     if isinstance(node, exp.Anonymous):
         function = FUNCTIONS.get(str(node.this).lower())
-        # A hook for a node type can't read a plain call, which is then one of a stored function with a quoted name.
-        return None if function is not None and function.syntax and function.duckdb_syntax_hook else function
+        # A rule for a node type can't read a plain call, which is then one of a stored function with a quoted name.
+        return None if function is not None and function.syntax and function.is_special else function
     return SYNTAX_FUNCTIONS.get(type(node))
 
 

@@ -6,14 +6,10 @@ conversions happen inside the expression, through two internal calls: ``_of_colu
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.sql.functions.builtins import find_function
-from aurora_mysql.sql.lower.duckdb.casts import cast_to
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_number, as_string, json_number_string
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.typed_literals import type_from_call_name
@@ -103,33 +99,7 @@ def type_of(node: exp.Expression) -> ColumnType | None:
     return annotation or (type_from_call_name(node.name) if len(node.expressions) == 1 else None)
 
 
-def translate_call(node: exp.Expression, e: TypedSql) -> TypedSql:
-    """Translate the internal call `node`, whose translated argument is `e`."""
-    target = target_of(node)
-    if target is None:
-        kind = type_of(node)
-        assert kind is not None
-        t = replace(types.from_column_type(kind), irregular=e.type.kind == "string")
-        sql = cast_to(e, t)
-        return TypedSql(f"CAST({sql} AS FLOAT)" if t.kind == "float" else sql, replace(t, zero=t.zero and 2))
-    is_text = target in types.NUMERIC and e.type.kind == "string" and not is_member(node.expressions[0])
-    return e if is_text else convert_for(e, target)
-
-
 def is_member(node: exp.Expression) -> bool:
     """Return True if a numeric column gets the number of an ENUM `node`. From a stored function it gets the string."""
     inner = node.unalias().unnest()
     return isinstance(inner, exp.Column) or (isinstance(inner, exp.Anonymous) and type_of(inner) is not None)
-
-
-def convert_for(e: TypedSql, target: str) -> TypedSql:
-    """Convert `e` for a column or a stored function's parameter of the kind `target`."""
-    if e.branch_text is not None and target in ("string", "binary"):
-        return TypedSql(e.branch_text.stored, types.STRING)
-    if not needs_conversion(e.type, target):
-        return e
-    if e.type.kind == "json" and target in _NON_STRING_KINDS:
-        return json_number_string(e, False)
-    if target in types.NUMERIC:
-        return as_number(e)
-    return TypedSql(as_blob(e), types.BINARY) if e.type.kind == "string" else TypedSql(as_string(e), types.STRING)

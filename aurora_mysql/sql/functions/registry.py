@@ -5,11 +5,12 @@ To add a function, write it in Python in the module for its theme in `scalar/`:
     @builtin("substring_index", args=(STRING, STRING, INT), returns=SAME_STRING)
     def substring_index(value: str, delimiter: str, count: int) -> str: ...
 
-The translator then emits a call of the UDF `my_substring_index`, which is registered from the same Python function, and
-the row executor calls the function directly. Python defaults make arguments optional. A call costs microseconds per
-row, so common functions also have a DuckDB form (an `sql` template, or a `@substring_index.duckdb` hook) and an opcode
-of the row executor (`sql/bind/operations/functions.py`).
-A function that only DuckDB evaluates is declared with `@in_duckdb`.
+DuckDB then calls the UDF `my_substring_index`, which is registered from the same Python function, and the row executor
+calls the function directly. Python defaults make arguments optional. A call costs microseconds per row, so common
+functions also have an `opcode` of the row executor and an `sql` template. `declare` adds a function without a body.
+
+What a declaration can't express is registered under the function's first name: checks and row forms in
+`bind/functions/`, and DuckDB's SQL in `lower/duckdb/functions/`.
 
 Look entries up through `builtins`, which imports every theme.
 """
@@ -20,40 +21,24 @@ import enum
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import chain, cycle
 from typing import Any, TypeVar
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.functions.parameters import STRING, Implicit, Parameter
-from aurora_mysql.sql.lower.duckdb.binary_strings import (
-    from_byte_text,
-    is_binary_operation,
-    is_implicit_binary,
-    to_byte_text,
-)
-from aurora_mysql.sql.lower.duckdb.coercibility import check_mix, derive_call_collation, search_operand
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, blob_literal, text_literal
-from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS, Scope
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
-from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.functions.parameters import Implicit, Parameter
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.typed import Operand, Typed
+from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 #: The `max_args` of a variadic function.
 UNLIMITED = sys.maxsize
-#: Selections of arguments, for `compares`, `joins` and `bytewise`.
+#: Selections of arguments, for `compares`, `joins`, `bytewise` and `pins`.
 ALL, FIRST = slice(None), slice(1)
-#: MySQL's grammar knows the arguments of these functions, so a wrong number of them is a syntax error.
-_KEYWORD_FUNCTIONS = word_set("""
-    ADDDATE ASCII CHARSET COALESCE COLLATION CURDATE CURRENT_DATE CURRENT_TIME CURRENT_TIMESTAMP CURRENT_USER CURTIME
-    DATABASE DATE DATE_ADD DATE_SUB DAY FORMAT GET_FORMAT HOUR INSERT INTERVAL LEFT LOCALTIME LOCALTIMESTAMP MICROSECOND
-    MID MINUTE MOD MONTH NOW QUARTER REPEAT REPLACE REVERSE RIGHT ROW_COUNT SCHEMA SECOND SUBDATE SUBSTR SUBSTRING
-    SYSDATE TIME TIMESTAMP TIMESTAMPADD TIMESTAMPDIFF TRUNCATE USER UTC_DATE UTC_TIME UTC_TIMESTAMP WEEK YEAR
-""")
 
 
 class Volatility(enum.IntEnum):
@@ -68,24 +53,20 @@ class Volatility(enum.IntEnum):
     VOLATILE = enum.auto()
 
 
-#: Derives the result type from the argument types.
-ReturnRule = Callable[[Sequence[SqlType]], SqlType]
+#: Derives the result type from the arguments.
+ReturnRule = Callable[[Sequence[Typed]], SqlType]
 #: Derives the maximum result length in characters from the maximum length of each argument and from the value of each
 #: argument that is an integer literal (`UNBOUNDED_CHARS` for the others).
 LengthRule = Callable[[Sequence[int], Sequence[int]], int]
-#: Returns SQL of the declared result type, SQL with its own type, or None for the template or else the UDF.
-DuckDbHook = Callable[[ExpressionTranslator, list[TypedSql]], str | TypedSql | None]
-#: Receives the call's syntax tree instead of its translated arguments.
-DuckDbSyntaxHook = Callable[[ExpressionTranslator, Any, Scope], TypedSql]
 
-_Hook = TypeVar("_Hook", bound=Callable[..., Any])
+_Rule = TypeVar("_Rule")
 
 
 def string_like(sources: slice) -> ReturnRule:
     """Return the rule for a string with the first collation found among the arguments `sources`."""
 
-    def rule(arg_types: Sequence[SqlType]) -> SqlType:
-        candidates = map(types.text_if_json, arg_types[sources])
+    def rule(args: Sequence[Typed]) -> SqlType:
+        candidates = (types.text_if_json(arg.type) for arg in args[sources])
         first = next((t for t in candidates if t.kind == "string" and t.collation), types.STRING)
         return SqlType("string", collation=first.collation, coercible=first.coercible)
 
@@ -93,6 +74,10 @@ def string_like(sources: slice) -> ReturnRule:
 
 
 SAME_STRING = string_like(FIRST)
+
+
+def same_string_or_binary(args: Sequence[Typed]) -> SqlType:
+    return types.BINARY if args[0].type.kind == "binary" else SAME_STRING(args)
 
 
 def first_length(lengths: Sequence[int], _: Sequence[int]) -> int:
@@ -111,14 +96,18 @@ class Function:
     names: tuple[str, ...]
     min_args: int = 0
     max_args: int = UNLIMITED
-    #: The parameters, followed by those that repeat in a variadic function, and by those that the translator supplies.
+    #: The parameters, followed by those that repeat in a variadic function, and by the implicit ones.
     args: tuple[Parameter, ...] = ()
     rest: tuple[Parameter, ...] = ()
     implicit: tuple[Implicit, ...] = ()
     #: sqlglot node types that are calls of this function, with the keys of their arguments.
     syntax: Mapping[type[exp.Expression], tuple[str, ...]] = field(default_factory=dict)
+    #: Not all arguments are expressions, so a rule binds the call from its syntax tree.
+    is_special: bool = False
+    #: The arguments whose values become a part of the plan if they are literals. Rules read them as `constant`.
+    pins: slice | Callable[[Sequence[BoundExpr]], Sequence[Typed]] | None = None
 
-    #: None if the hooks derive the type.
+    #: None if a bind rule derives the type.
     returns: SqlType | ReturnRule | None = None
     #: The maximum length of a string result, for the column types of views and CREATE TABLE ... SELECT.
     max_length: int | LengthRule | None = None
@@ -144,22 +133,16 @@ class Function:
     handles_null: bool = False
     #: `evaluate` may take long even for short arguments, so it never runs on the event loop.
     slow: bool = False
+    #: The row executor's operation on the coerced arguments. `evaluate` is its fallback.
+    opcode: tree.Opcode | None = None
+    #: Returns False for arguments that `evaluate` and `opcode` don't handle, so that DuckDB computes the call.
+    body_applies: Callable[[Sequence[BoundExpr]], bool] | None = None
     #: A DuckDB form for all arguments, as a `str.format` template over the coerced arguments.
     sql: str | None = None
     #: The name under which DuckDB calls `evaluate`. Old writers send these names to new readers, so never change one.
     udf: str | None = None
     #: The default arguments for the last of `args`.
     defaults: tuple[str | bytes | int, ...] = ()
-
-    duckdb_hook: DuckDbHook | None = None
-    #: The hook's SQL has the value of `evaluate` for all arguments, so the row executor may call `evaluate` instead.
-    hook_equals_body: bool = False
-    duckdb_syntax_hook: DuckDbSyntaxHook | None = None
-
-    def duckdb(self, hook: _Hook) -> _Hook:
-        """Decorate the function's `DuckDbHook`."""
-        self.duckdb_hook = hook
-        return hook
 
     def accepts(self, count: int) -> bool:
         """Return True if a call may have `count` arguments."""
@@ -174,9 +157,9 @@ class Function:
         """Return the parameters that take the arguments of a call with `count` arguments."""
         return [parameter for parameter, _ in zip(chain(self.args, cycle(self.rest)), range(count), strict=False)]
 
-    def result_type(self, arg_types: Sequence[SqlType]) -> SqlType:
-        assert self.returns is not None, f"{self.names[0]} declares no result type"
-        return self.returns if isinstance(self.returns, SqlType) else self.returns(arg_types)
+    def result_type(self, args: Sequence[Typed]) -> SqlType:
+        """Return the declared type of a call, or the type of NULL if none is declared."""
+        return self.returns(args) if callable(self.returns) else self.returns or types.NULL
 
     def argument_nodes(self, node: exp.Expression) -> list[exp.Expression]:
         """Return the arguments of the call `node`."""
@@ -188,59 +171,17 @@ class Function:
         missing = len(self.args) - count
         return self.defaults[-missing:] if missing > 0 else ()
 
-    def coerce(self, args: Sequence[TypedSql]) -> list[str]:
-        """Return the SQL of the coerced arguments, followed by the defaults of omitted ones."""
-        coerced = [parameter.to_sql(arg) for parameter, arg in zip(self.parameters(len(args)), args, strict=True)]
-        return [*coerced, *map(_default_sql, self.list_defaults(len(args)))]
 
-    def udf_call(self, translator: ExpressionTranslator, args: Sequence[TypedSql]) -> str:
-        """Return the SQL that calls `evaluate`."""
-        assert self.udf is not None, f"{self.names[0]} has no UDF"
-        implicit = [parameter.to_sql(translator, args) for parameter in self.implicit]
-        return f"{self.udf}({', '.join([*self.coerce(args), *implicit])})"
+class Rules(dict[str, _Rule]):
+    """Rules of one kind, by the first names of their functions. `@rules("name", ...)` adds one."""
 
-    def _check_arity(self, count: int, name: str) -> None:
-        if not self.accepts(count):
-            if name.upper() in _KEYWORD_FUNCTIONS:
-                raise mysql_error(1064, ")", 1)
-            raise mysql_error(1582, name.lower() if self.min_args <= count <= self.max_args else name.upper())
+    def __call__(self, *names: str) -> Callable[[_Rule], _Rule]:
+        def add(rule: _Rule) -> _Rule:
+            assert self.keys().isdisjoint(names), f"{names} has two rules"
+            self.update(dict.fromkeys(names, rule))
+            return rule
 
-    def translate(self, translator: ExpressionTranslator, node: exp.Expression, scope: Scope) -> TypedSql:
-        """Translate the call `node` to DuckDB SQL."""
-        if self.duckdb_syntax_hook is not None:
-            self._check_arity(len(node.expressions), node.name)
-            return self.duckdb_syntax_hook(translator, node, scope)
-        args = [translator.expr(arg, scope) for arg in self.argument_nodes(node)]
-        return self.call(translator, args, node.name if isinstance(node, exp.Anonymous) else "")
-
-    def call(self, translator: ExpressionTranslator, args: list[TypedSql], name: str = "") -> TypedSql:
-        """Translate a call with translated arguments. `name` is the alias to report in errors.
-
-        Raises:
-            MySQLError: 1582 for a wrong number of arguments; 1267, 1270 or 1271 for incompatible collations.
-        """
-        name = name.lower() or self.names[0]
-        self._check_arity(len(args), name)
-        if self.bytewise is not None and is_binary_operation(args[self.bytewise]):
-            pairs = zip(self.parameters(len(args)), args, strict=True)
-            texts = [to_byte_text(arg) if parameter is STRING else arg for parameter, arg in pairs]
-            on_bytes = from_byte_text(self.call(translator, texts, name), args[self.bytewise])
-            on_bytes.is_udf_call = False  # the inner call had converted arguments
-            return on_bytes
-        if self.compares is not None:
-            args = [search_operand(arg) for arg in args]
-            check_mix(translator.builder, args[self.compares], name)
-        result = None if self.duckdb_hook is None else self.duckdb_hook(translator, args)
-        is_udf_call = result is None and self.sql is None
-        if result is None:
-            result = self.udf_call(translator, args) if self.sql is None else self.sql.format(*self.coerce(args))
-        if isinstance(result, str):
-            one_case = args[0].one_case if self.keeps_characters else None
-            result = TypedSql(result, self.result_type([arg.type for arg in args]), one_case=one_case)
-        if result.type.kind == "binary" and (callable(self.returns) or self.passes_argument):
-            result = replace(result, is_implicit=any(map(is_implicit_binary, args)))
-        result.is_udf_call = is_udf_call
-        return derive_call_collation(translator.builder, args, result, self.joins)
+        return add
 
 
 FUNCTIONS: dict[str, Function] = {}
@@ -281,7 +222,7 @@ def builtin(
             udf(
                 function.udf,
                 None if function.rest else [parameter.duckdb_type for parameter in args],
-                types.duckdb_type(function.result_type([types.STRING] * len(explicit))),
+                types.duckdb_type(function.result_type([Operand(types.STRING)] * len(explicit))),
                 nulls=function.handles_null,
                 volatile=function.volatility is Volatility.VOLATILE,
             )(evaluate)
@@ -290,21 +231,16 @@ def builtin(
     return decorate
 
 
-def _default_sql(value: str | bytes | int) -> str:
-    if isinstance(value, bytes):
-        return blob_literal(value)
-    return text_literal(value) if isinstance(value, str) else str(value)
+def declare(*names: str, arity: int | tuple[int, int] | None = None, **properties: Any) -> Function:
+    """Register a function without a Python body. `properties` are fields of `Function`.
 
-
-def in_duckdb(*names: str, arity: int | tuple[int, int], **properties: Any) -> Callable[[DuckDbHook], Function]:
-    """Register a function whose meaning depends on its argument types, defined by the decorated `DuckDbHook`.
-
-    `arity` is the number of arguments, or their minimum and maximum.
+    `arity` is the number of arguments, or their minimum and maximum. The default is the number of `args`.
     """
+    arity = len(properties["args"]) if arity is None else arity
     low, high = (arity, arity) if isinstance(arity, int) else arity
-    return lambda hook: register(Function(names=names, min_args=low, max_args=high, duckdb_hook=hook, **properties))
+    return register(Function(names=names, min_args=low, max_args=high, **properties))
 
 
-def special(*names: str, **properties: Any) -> Callable[[DuckDbSyntaxHook], Function]:
-    """Register a function whose arguments are not all expressions, defined by the decorated `DuckDbSyntaxHook`."""
-    return lambda hook: register(Function(names=names, duckdb_syntax_hook=hook, **properties))
+def special(*names: str, arity: int | tuple[int, int] = (0, UNLIMITED), **properties: Any) -> Function:
+    """Register a function whose arguments are not all expressions."""
+    return declare(*names, arity=arity, is_special=True, **properties)

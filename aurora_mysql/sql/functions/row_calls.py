@@ -12,8 +12,6 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_number, as_string, round_to_display_scale
 from aurora_mysql.sql.result import Value
 
 #: Tables as (database, name).
@@ -24,7 +22,7 @@ Tables = Sequence[tuple[str, str]]
 class SessionRowCall:
     """A call site of a function that acts on the session for every row, such as GET_LOCK().
 
-    `run` has the same contract as in :class:`aurora_mysql.sql.lower.duckdb.builder.SessionCall`.
+    `run` has the same contract as in :class:`aurora_mysql.sql.bound_tree.effects.SessionCall`.
     """
 
     run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]]
@@ -36,14 +34,6 @@ class SessionRowCall:
         """Run the function. Raises the function's MySQLError."""
         result: Value = await self.run(services.engine, ctx, list(arguments))
         return result
-
-
-def session_row_call(
-    b: Builder, run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]], a: list[TypedSql]
-) -> str:
-    """Return SQL that calls `run`, which returns an integer, for each row."""
-    b.stored_calls.append(SessionRowCall(run))
-    return row_call_sql("my_call_int", b, a)
 
 
 async def sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
@@ -68,25 +58,3 @@ async def sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
         raise mysql_error(1317)
     ctx.kill_query = False
     return False
-
-
-def row_call_sql(function: str, b: Builder, arguments: list[TypedSql]) -> str:
-    """Return the SQL for the most recently registered call."""
-    passed = "".join(f", {_argument(e)}" for e in arguments)
-    return f"{function}(CAST({b.param(_token)} AS BIGINT), CAST({len(b.stored_calls) - 1} AS BIGINT){passed})"
-
-
-def _token(ctx: SessionContext, _: Transaction | None) -> int:
-    return 0 if ctx.stored_calls is None else ctx.stored_calls.token
-
-
-def _argument(e: TypedSql) -> str:
-    if e.type.kind == "bool":
-        return as_number(e).sql
-    if e.type.kind == "null":
-        return "CAST(NULL AS VARCHAR)"
-    if e.type.kind == "float":
-        return f"CAST(CAST({e.sql} AS VARCHAR) AS DOUBLE)"
-    if e.type.kind == "wide":
-        return as_string(e)
-    return round_to_display_scale(e).sql

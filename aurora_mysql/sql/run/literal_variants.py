@@ -18,12 +18,12 @@ _MAX_VARIANTS = 64
 
 
 class LiteralVariants:
-    """The DuckDB fallback of a row store plan. It is rarely needed, so it is translated on demand for each literal.
+    """The DuckDB fallback of a row store plan. It is rarely needed, so it is compiled on demand for each literal.
 
     Args:
         first: the plan that was made for `params`. All variants have the same columns.
         literals: the indexes of the literals that the SQL depends on.
-        make: translates the statement for the running session and other values.
+        make: compiles the statement for the running session and other values.
     """
 
     writes = is_ddl = False

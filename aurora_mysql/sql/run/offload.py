@@ -11,10 +11,11 @@ from aurora_mysql.engine.columnstore.admission import LONG_QUERY_S
 from aurora_mysql.engine.transaction.queries import ProjectedStream
 from aurora_mysql.engine.transaction.read_view import begins_with_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import bind_sources, warning_token
+from aurora_mysql.sql.context.statement_values import warning_token
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ async def can_offload(
 
 
 async def try_offload(
-    select: SelectSql,
+    select: CompiledQuery,
     columns: Sequence[ResultColumn],
     services: InstanceServices,
     ctx: SessionContext,
@@ -62,7 +63,7 @@ async def try_offload(
         [table.id for table in select.tables],
         columns,
         ctx.wire_format == "binary",
-        list(select.assumed),
+        list(select.lower().assumed),
         ctx.settings.zone_name,
     )
     started_s = time.monotonic()

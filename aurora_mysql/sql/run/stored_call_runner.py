@@ -10,7 +10,7 @@ import duckdb
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bind.output import SelectSql
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
@@ -26,7 +26,7 @@ class StoredCallRunner:
     The query is rerun until every call has a result; without calls it runs once. Results are cached in this object.
     """
 
-    def __init__(self, select: SelectSql, ctx: SessionContext, tx: Transaction, services: InstanceServices) -> None:
+    def __init__(self, select: CompiledQuery, ctx: SessionContext, tx: Transaction, services: InstanceServices) -> None:
         self._select, self._ctx, self._tx, self._services = select, ctx, tx, services
         self._results: CallResults | None = None
         if select.stored_calls:

@@ -12,7 +12,7 @@ from aurora_mysql.engine.transaction.row_reads import duplicates_of
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_unique
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.table_rows.range_query import IndexRange, translate_range_query
+from aurora_mysql.sql.compiler.range_query import IndexRange, compile_range_query
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -84,9 +84,9 @@ async def _query(
     found, time_slice, seen = list[Row](), TimeSlice(ctx), set[Row]()
     get_key = tx.engine.keys_of(table).key_values
     for start in range(0, len(ranges), _RANGES_PER_QUERY):
-        part, names = ranges[start : start + _RANGES_PER_QUERY], [table.columns[at].name for at in positions]
-        query = translate_range_query(
-            search, part, names, limit, make_runtime_context(services, ctx), is_ordered=is_ordered
+        part = ranges[start : start + _RANGES_PER_QUERY]
+        query = compile_range_query(
+            search, part, positions, limit, make_runtime_context(services, ctx), is_ordered=is_ordered
         )
         try:
             result = await run_query(

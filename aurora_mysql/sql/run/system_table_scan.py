@@ -12,9 +12,9 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.sql.bind.system_table_filters import read_system_table
+from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.builder import SystemTableUse
 from aurora_mysql.sql.result import Value
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.util.memoize import identity_cache
 
 #: Kinds: null bool int uint decimal double float string binary date datetime time json bit, and wide: a decimal of more
@@ -81,6 +82,15 @@ class SqlType:
     @property
     def is_year(self) -> bool:
         return self.declared is not None and self.declared.name == "year"
+
+    @property
+    def is_enum_or_set(self) -> bool:
+        return self.declared is not None and self.declared.name in ("enum", "set")
+
+    @property
+    def has_bytes(self) -> bool:
+        """True if string functions see a binary string, as they also do for a BIT column."""
+        return self.kind == "binary" or (self.kind == "bit" and self.declared is not None)
 
     @property
     def is_geometry(self) -> bool:
@@ -378,3 +388,12 @@ def result_type(t: SqlType) -> ColumnType:
         case "datetime" | "time":
             return ColumnType(t.kind, scale=t.scale or None)
     return ColumnType(t.kind)
+
+
+def zero_date_level(rules: DateRules) -> int:
+    """Return the `SqlType.zero` level of a value that is converted under `rules`."""
+    return 2 if rules.partial or rules.invalid else 1 if rules.zero else 0
+
+
+#: The length of the longest possible string.
+UNBOUNDED_CHARS = 2**32 - 1

@@ -179,7 +179,7 @@ def list_scalar_templates() -> list[str]:
 def _list_calls(function: Function) -> Iterator[str]:
     """Yield a call for each number of arguments. Raises KeyError for a function whose syntax is unknown."""
     name = function.names[0]
-    if function.duckdb_syntax_hook is not None or not name.isidentifier():
+    if function.is_special or not name.isidentifier():
         yield from _SYNTAX[name]
         return
     expected = next((kinds.split() for names, kinds in _EXPECTED_KINDS.items() if re.fullmatch(names, name)), None)

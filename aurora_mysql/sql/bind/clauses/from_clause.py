@@ -1,36 +1,35 @@
-"""Translate the FROM clause: tables, views, derived tables, CTEs and joins."""
+"""Binds the FROM clause: tables, views, derived tables, CTEs and joins."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import is_language_collation, pads_space
-from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
-from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Column, Table, View
-from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.catalog.model import Column, Table, View
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.sql.bind.clauses.json_table import json_table
+from aurora_mysql.sql.bind.clauses.cte import read_cte
+from aurora_mysql.sql.bind.clauses.json_table import bind_json_table
 from aurora_mysql.sql.bind.column_names import ColumnNames
+from aurora_mysql.sql.bind.columns import bind_column
+from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.index_hints import list_ignored_indexes
-from aurora_mysql.sql.bind.operations.comparisons import compare
-from aurora_mysql.sql.bind.operations.nodes import NoRowFormError
-from aurora_mysql.sql.bind.output import check_column_names
-from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.bind.system_table_filters import make_loader
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Join, Select, SuppliedSource
+from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.output import list_column_names, make_derived_table
+from aurora_mysql.sql.bind.protocols import QueryBinder
+from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
+from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read
+from aurora_mysql.sql.bind.system_table_filters import make_loader, use_system_table
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundTable, StoredTable, SystemTableRead
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, SuppliedSource
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.bound_tree.tree import Expr, Source, TableSource, Unsupported
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
-from aurora_mysql.sql.lower.duckdb import operators
-from aurora_mysql.sql.lower.duckdb.builder import SystemTableUse
-from aurora_mysql.sql.lower.duckdb.comparison_keys import is_implicit_collation
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, record_column_read
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
@@ -38,6 +37,7 @@ from aurora_mysql.util.memoize import identity_cache
 
 #: Views nested deeper than this are treated as a cycle.
 MAX_VIEW_DEPTH = 32
+_JOIN_KINDS = ("", "INNER", "OUTER", "CROSS", "STRAIGHT_JOIN", "STRAIGHT")
 _GRANT_TABLES = frozenset(
     ("user", "db", "tables_priv", "columns_priv", "procs_priv", "proxies_priv", "global_grants", "role_edges",
      "default_roles")
@@ -46,13 +46,13 @@ _GRANT_TABLES = frozenset(
 
 @dataclass
 class JoinTree:
-    """A table or join: its SQL and the relations and columns that it exposes."""
+    """A table or join, with the relations and columns that it exposes."""
 
-    sql: str
+    bound: BoundJoin | BoundTable
+    row_form: Join | Source
     relations: list[Relation]
     star: list[RelationColumn]
     merged: dict[str, RelationColumn] = field(default_factory=dict)
-    bound: Join | Source = field(kw_only=True)
 
 
 def resolve_table(node: exp.Table, plan_ctx: PlanContext) -> Table:
@@ -126,33 +126,22 @@ def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expr
     return combined
 
 
-class _StoredColumn(NamedTuple):
-    """The properties of a base table's column that are the same in every query. Its SQL is unqualified."""
-
-    column: Column
-    sql: str
-    key_sql: str
-    type: types.SqlType
-    collated: bool
-    #: The collation is case-insensitive and NO PAD, so an optimistic plan may use the letter case statistics.
-    ignores_case: bool
-
-
 @identity_cache(entries=256)
-def _describe_columns(table: Table) -> list[_StoredColumn]:
-    keyed = {c.name for c in collation_key_columns(table) if not is_wide(c.type)}
-    columns = []
-    for c in table.columns:
-        collation, collated = c.type.collation, duckdb_collation(c.type) is not None
-        ignores_case = (
-            collated
-            and not pads_space(collation)
-            and is_implicit_collation(collation)
-            and not is_language_collation(collation)
-        )
-        key_sql = quote(COLLATION_KEY_PREFIX + c.name) if c.name in keyed else ""
-        columns.append(_StoredColumn(c, quote(c.name), key_sql, types.from_column_type(c.type), collated, ignores_case))
-    return columns
+def _list_typed_columns(table: Table) -> list[tuple[Column, types.SqlType]]:
+    return [(column, types.from_column_type(column.type)) for column in table.columns]
+
+
+def bind_stored_table(
+    context: BindContext, table: Table, alias: str, ignored: frozenset[str] = frozenset()
+) -> StoredTable:
+    """Return one occurrence of a base table. `ignored` names the indexes that hints exclude."""
+    context.use(table)
+    columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
+    if irregular := context.plan_ctx.engine.irregular_values.get(table.id):
+        for column in columns:
+            column.type = _allow_irregular(column.type, irregular)
+    context.table_sources.append(source := TableSource(alias, table, ignored))
+    return StoredTable(Relation(alias, table.database, columns, table, source=source), table)
 
 
 def _allow_irregular(t: types.SqlType, irregular: Irregular) -> types.SqlType:
@@ -162,24 +151,24 @@ def _allow_irregular(t: types.SqlType, irregular: Irregular) -> types.SqlType:
 
 
 class FromClause:
-    """Translates the FROM clause of one SELECT into `scope`."""
+    """Binds the FROM clause of one SELECT into `scope`."""
 
-    def __init__(self, selects: QueryTranslator, scope: Scope) -> None:
-        self.selects, self.scope = selects, scope
-        self.builder = selects.builder
+    def __init__(self, queries: QueryBinder, scope: Scope) -> None:
+        self.queries, self.scope = queries, scope
+        self.context = queries.context
 
-    def translate(self, source: exp.Expression | None, joins: list[exp.Join]) -> str:
-        """Fill the scope and return the SQL after FROM, or '' if there is no table."""
+    def bind(self, source: exp.Expression | None, joins: list[exp.Join]) -> BoundJoin | BoundTable | None:
+        """Fill the scope and return its tables, if there are any."""
         tree = None if source is None else self.factor(source, None)
         for join in joins:
             tree = self.join(tree, join)
         if tree is None:
-            return ""
+            return None
         scope = self.scope
         for relation in tree.relations:
-            scope.add(self.builder.plan_ctx.track_temporary(relation))
-        scope.star, scope.merged, scope.sources = tree.star, tree.merged, tree.bound
-        return tree.sql
+            scope.add(self.context.plan_ctx.track_temporary(relation))
+        scope.star, scope.merged, scope.sources = tree.star, tree.merged, tree.row_form
+        return tree.bound
 
     # --- factors ---------------------------------------------------------------------------------------------
 
@@ -198,8 +187,6 @@ class FromClause:
                 tree = self.derived(node if inner is None else inner, alias, None)
             else:
                 tree = self.factor(inner, left)
-                if tree is not None:
-                    tree.sql = f"({tree.sql})" if inner.args.get("joins") else tree.sql
         else:
             raise unsupported(type(node).__name__)
         for join in node.args.get("joins") or []:
@@ -212,7 +199,7 @@ class FromClause:
             before = Scope(parent=self.scope.parent, relations=relations, ctes=self.scope.ctes)
             if left is not None:
                 before.merged = left.merged
-            return _leaf(*json_table(self.selects, node.this, node.alias, before))
+            return _leaf(bind_json_table(self.queries.binder, node.this, node.alias, before))
         if not isinstance(node.this, exp.Identifier):
             raise unsupported(node.this.sql(dialect="mysql")[:64])
         for part in ("version", "sample", "pivots", "changes"):
@@ -220,147 +207,86 @@ class FromClause:
                 raise unsupported(part.upper())
         name, db = node.name, node.db
         alias = node.alias or name
-        sql_alias = self.builder.alias()
         if not db:
-            cte = self.scope.find_cte(name)
-            if cte is not None:
-                columns = [
-                    RelationColumn(n, f"{sql_alias}.c{i}", t, collated=c) for i, (n, t, c) in enumerate(cte.columns, 1)
-                ]
-                for column, chars in zip(columns, cte.max_chars, strict=False):
-                    column.max_chars = chars
-                for position, text_position in cte.text_positions.items():
-                    columns[position].text_position = text_position
-                width = len(columns) + len(cte.text_positions)
-                relation = Relation(alias, "", sql_alias, columns, materialized=cte.materialized, order=cte.order)
-                relation.determined_outputs = cte.determined_outputs
-                if isinstance(cte.bound, CurrentRow):
-                    relation.source = cte.bound
-                elif cte.readers and cte.bind_again and (again := cte.bind_again()):
-                    relation.source = DerivedSource(alias, again, width)
-                else:
-                    relation.source = DerivedSource(alias, cte.bound, width, cte.readers)
-                    cte.readers.append(relation.source)
-                if cte.has_level:
-                    relation.level_sql = f"{sql_alias}.lvl"
-                return _leaf(f"{cte.sql_name} AS {sql_alias}", relation)
+            if (cte := self.scope.find_cte(name)) is not None:
+                return _leaf(read_cte(cte, alias))
             if name.lower() == "dual" and not node.args.get("this").args.get("quoted"):  # type: ignore[union-attr]
                 return None
-        plan_ctx = self.builder.plan_ctx
-        source = lookup_for_read(node, self.selects.database, plan_ctx)
-        database = db or self.selects.database
+        plan_ctx = self.context.plan_ctx
+        source = lookup_for_read(node, self.queries.database, plan_ctx)
+        database = db or self.queries.database
         with plan_ctx.needs.use_context(get_security_context(node)):
             actor = plan_ctx.needs.security_ctx
             if isinstance(source, SystemTable):
-                tree = self.system_table(source, database, alias, sql_alias)
+                tree = self.system_table(source, database, alias)
             elif isinstance(source, View):
                 with plan_ctx.needs.use_context(actor.enter_view(source)):
-                    tree = self.view(source, alias, sql_alias)
+                    tree = self.view(source, alias)
             else:
-                tree = self.base_table(source, alias, sql_alias, list_ignored_indexes(source, node))
+                tree = _leaf(bind_stored_table(self.context, source, alias, list_ignored_indexes(source, node)))
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
         if not isinstance(source, Table) or not source.temporary:
             tree.relations[0].column_privilege = (actor, (read_privilege(node), *grant_name(plan_ctx, database, name)))
         return tree
 
-    def base_table(self, table: Table, alias: str, sql_alias: str, ignored: frozenset[str] = frozenset()) -> JoinTree:
-        self.builder.use(table)
-        engine, is_optimistic = self.builder.plan_ctx.engine, self.builder.optimistic
-        columns = [
-            RelationColumn(
-                c.column.name,
-                f"{sql_alias}.{c.sql}",
-                c.type,
-                c.collated,
-                c.key_sql and f"{sql_alias}.{c.key_sql}",
-                c.column,
-                invisible=c.column.invisible,
-                one_case=engine.case_stats.single_case(table.id, position)
-                if is_optimistic and c.ignores_case
-                else None,
-            )
-            for position, c in enumerate(_describe_columns(table))
-        ]
-        if irregular := engine.irregular_values.get(table.id):
-            for column in columns:
-                column.type = _allow_irregular(column.type, irregular)
-        self.builder.table_sources.append(source := TableSource(alias, table, ignored))
-        relation = Relation(alias, table.database, sql_alias, columns, table, source=source)
-        return _leaf(f"{table.physical_name} AS {sql_alias}", relation)
-
     def restrict_to_partitions(self, tree: JoinTree, node: exp.Table) -> None:
-        relation = tree.relations[0]
-        table, name = relation.table, relation.sql_alias
-        condition = partition_condition(table, node.args["partition"])
-        assert table is not None, "only a base table has partitions"
-        rows, bound = self.selects.translator.bind_condition(
-            condition, Scope(database=table.database, relations=[relation])
-        )
+        condition = partition_condition(tree.relations[0].table, node.args["partition"])
+        assert isinstance(tree.bound, StoredTable), "only a base table has partitions"
+        scope = Scope(database=tree.bound.table.database, relations=tree.relations)
+        tree.bound.partitions, test = self.queries.binder.bind_condition(condition, scope)
         # A join with a single empty row carries the condition.
-        tree.bound = Join(DerivedSource("", Select(), 0), tree.bound, (bound,))
-        tree.sql = f"(SELECT * FROM {table.physical_name} AS {name} WHERE {rows}) AS {name}"
+        tree.row_form = Join(DerivedSource("", Select(), 0), tree.row_form, (test,))
 
-    def system_table(self, source: SystemTable, database: str, alias: str, sql_alias: str) -> JoinTree:
-        name = self.builder.alias("virtual")
-        use = SystemTableUse(name, source, sql_alias if source.filtered_rows else "")
-        self.builder.relations.append(use)
-        columns = [RelationColumn(n, f"{sql_alias}.{quote(n)}", types.from_column_type(t)) for n, t in source.columns]
-        relation, services = Relation(alias, database, sql_alias, columns), self.builder.plan_ctx.services
+    def system_table(self, table: SystemTable, database: str, alias: str) -> JoinTree:
+        use, services, source = use_system_table(self.context, table), self.context.plan_ctx.services, Source(alias)
+        columns = [RelationColumn(name, types.from_column_type(t)) for name, t in table.columns]
         # The other tables describe running statements, among which a statement must see itself.
-        if any(source is other for other in services.system_tables.catalog_tables.values()):
-            relation.source = SuppliedSource(alias, make_loader(use, services), len(columns))
-        return _leaf(f"{name} AS {sql_alias}", relation)
+        if any(table is other for other in services.system_tables.catalog_tables.values()):
+            source = SuppliedSource(alias, make_loader(use, services), len(columns))
+        return _leaf(SystemTableRead(Relation(alias, database, columns, source=source), use))
 
-    def view(self, view: View, alias: str, sql_alias: str) -> JoinTree:
-        selects = self.selects
-        if view in selects.views:
-            raise mysql_error(1462, selects.views[0].database, selects.views[0].name)
-        if len(selects.views) >= MAX_VIEW_DEPTH:
+    def view(self, view: View, alias: str) -> JoinTree:
+        queries = self.queries
+        if view in queries.views:
+            raise mysql_error(1462, queries.views[0].database, queries.views[0].name)
+        if len(queries.views) >= MAX_VIEW_DEPTH:
             raise mysql_error(1356, view.database, view.name)
         ast = parse_stored_view(view.definition)
-        saved = selects.database, selects.column_names
-        selects.views.append(view)
-        selects.database, selects.column_names = view.database, ColumnNames(ast, view.definition)
+        saved = queries.database, queries.column_names
+        queries.views.append(view)
+        queries.database, queries.column_names = view.database, ColumnNames(ast, view.definition)
         try:
-            query = selects.derived_query(ast, None)
+            query = queries.derived_query(ast, None)
         except MySQLError as error:
             if error.errno in (1054, 1146, 1049, 1356, 1305):
                 raise mysql_error(1356, view.database, view.name) from None
             raise
         finally:
-            selects.views.pop()
-            selects.database, selects.column_names = saved
+            queries.views.pop()
+            queries.database, queries.column_names = saved
         names = list(view.columns) or [c.name for c in query.columns]
         if len(names) != len(query.columns):
             raise mysql_error(1356, view.database, view.name)
-        relation = query.relation(alias, sql_alias, names)
-        relation.database, relation.source = view.database, DerivedSource(alias, query.bound, query.width, is_view=True)
-        for column, output in zip(relation.columns, query.columns, strict=True):
+        table = make_derived_table(query, alias, names, is_view=True)
+        table.relation.database = view.database
+        for column, output in zip(table.columns, query.columns, strict=True):
             column.result_column = replace(
-                output.definition(), org_name=column.name, table=alias, org_table=alias, schema=view.database
+                define_result_column(output), org_name=column.name, table=alias, org_table=alias, schema=view.database
             )
-        return _leaf(f"({query.sql}) AS {sql_alias}", relation)
+        return _leaf(table)
 
     def derived(self, node: exp.Expression, alias: exp.Expression | None, lateral: JoinTree | None) -> JoinTree:
         if alias is None or not alias.name:
             raise mysql_error(1248)
-        scope = self.scope
-        parent = scope.parent
+        parent, inputs, filled = self.scope.parent, set[RelationColumn](), node.meta.get("filled")
         if lateral is not None:
-            parent = Scope(parent=scope.parent, relations=lateral.relations, merged=lateral.merged)
-        materialized = node.meta.get("filled")
-        query = self.selects.derived_query(node, parent)
-        columns = alias.args.get("columns") or []
-        names = [c.name for c in columns] if columns else [c.name for c in query.columns]
-        check_column_names(names, len(query.columns))
-        sql_alias = self.builder.alias()
-        relation = query.relation(alias.name, sql_alias, names)
-        relation.is_single_row = materialized is not None and materialized.single
-        if lateral is not None:
-            earlier = (column.sql for other in lateral.relations for column in other.columns)
-            relation.lateral_inputs = frozenset(sql for sql in earlier if sql in query.sql)
-        return _leaf(f"{'LATERAL ' if lateral is not None else ''}({query.sql}) AS {sql_alias}", relation)
+            parent = Scope(parent=parent, relations=lateral.relations, merged=lateral.merged, found=inputs)
+        query = self.queries.derived_query(node, parent)
+        table = make_derived_table(query, alias.name, list_column_names(alias, query))
+        table.is_lateral, table.relation.lateral_inputs = lateral is not None, frozenset(inputs)
+        table.relation.is_single_row = filled is not None and filled.single
+        return _leaf(table)
 
     # --- joins -----------------------------------------------------------------------------------------------
 
@@ -372,18 +298,14 @@ class FromClause:
         side = str(node.args.get("side") or "").upper()
         kind = str(node.args.get("kind") or "").upper()
         natural = str(node.args.get("method") or "").upper() == "NATURAL"
-        if kind not in ("", "INNER", "OUTER", "CROSS", "STRAIGHT_JOIN", "STRAIGHT") or side not in (
-            "",
-            "LEFT",
-            "RIGHT",
-        ):
+        if kind not in _JOIN_KINDS or side not in ("", "LEFT", "RIGHT"):
             raise unsupported(f"{side} {kind} JOIN".strip())
         on, using = node.args.get("on"), node.args.get("using")
         if side and on is None and not using and not natural:
             raise mysql_error(1064, "", 1)
         optional = right.relations if side == "LEFT" else left.relations if side == "RIGHT" else []
         for relation in optional:
-            relation.nullable = self.builder.has_null_rows = True
+            relation.nullable = self.context.has_null_rows = True
         both = Scope(
             parent=self.scope.parent,
             ctes=self.scope.ctes,
@@ -393,29 +315,25 @@ class FromClause:
         )
         for relation in left.relations + right.relations:
             both.add(relation)
-        out = JoinTree("", left.relations + right.relations, both.star, both.merged, bound=left.bound)
-        tests: list[tuple[str, Expr]] = []
-        names: list[str] = []
-        if natural or using:
-            names = [i.name for i in using] if using else _common_names(left, right)
-            tests = self._merge(out, left, right, names, side, node)
-        elif on is not None:
-            tests = [self.selects.translator.bind_condition(on, both)]
-        conditions, sides = (
-            [sql for sql, _ in tests],
-            (right.bound, left.bound) if side == "RIGHT" else (left.bound, right.bound),
-        )
-        out.bound = Join(*sides, tuple(test for _, test in tests), is_outer=bool(side), is_straight="STRAIGHT" in kind)
+        join, tests, star, merged = BoundJoin(left.bound, right.bound, side), [], both.star, both.merged
+        names = [name.name for name in using] if using else _common_names(left, right) if natural else []
         pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
+        if natural or using:
+            join.using = [(bind_column(self.context, a), bind_column(self.context, c)) for a, c in pairs]
+            tests = [self._equate(a, c) for a, c in join.using]
+            if pairs and self.context.found_names is not None:
+                self.context.found_names.merged[id(node)] = pairs
+            star, common = (
+                _merge(right, left, [(c, a) for a, c in pairs]) if side == "RIGHT" else _merge(left, right, pairs)
+            )
+            merged = merged | common
+        elif on is not None:
+            join.on, test = self.queries.binder.bind_condition(on, both)
+            tests = [test]
+        sides = (right.row_form, left.row_form) if side == "RIGHT" else (left.row_form, right.row_form)
+        row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight="STRAIGHT" in kind)
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
-        keyword = f"{side} JOIN" if side else "JOIN"
-        if conditions:
-            out.sql = f"({left.sql} {keyword} {right.sql} ON ({' AND '.join(conditions)}))"
-        elif side:
-            out.sql = f"({left.sql} {keyword} {right.sql} ON (TRUE))"
-        else:
-            out.sql = f"({left.sql} CROSS JOIN {right.sql})"
-        return out
+        return JoinTree(join, row_form, both.relations, star, merged)
 
     def _non_lateral_factor(self, node: exp.Expression, left: JoinTree | None) -> JoinTree | None:
         try:
@@ -425,50 +343,31 @@ class FromClause:
                 raise mysql_error(3668, node.alias) from None
             raise
 
-    def _merge(
-        self, out: JoinTree, left: JoinTree, right: JoinTree, names: list[str], side: str, node: exp.Join
-    ) -> list[tuple[str, Expr]]:
-        """Merge the common columns of USING or NATURAL, and return the join conditions.
-
-        They appear once, before the others, in the order of the left table (the right one for a RIGHT JOIN).
-        """
-        conditions, shared, replaced = [], [], set()
-        merged = {k: v for k, v in out.merged.items()}
-        for name in names:
-            a, c = _find_column(left, name), _find_column(right, name)
-            conditions.append(self._equate(self._column_sql(a), self._column_sql(c)))
-            record_column_read(self.builder.plan_ctx, a.relation, a.name)
-            record_column_read(self.builder.plan_ctx, c.relation, c.name)
-            if self.builder.found_names is not None:
-                self.builder.found_names.merged.setdefault(id(node), []).append((a, c))
-            survivor = c if side == "RIGHT" else a
-            shared.append(survivor)
-            replaced |= {id(a), id(c)}
-            merged[name.lower()] = survivor
-        first, second = (right.star, left.star) if side == "RIGHT" else (left.star, right.star)
-        positions = {id(column): position for position, column in enumerate(first)}
-        shared.sort(key=lambda column: positions.get(id(column), len(positions)))
-        out.star = shared + [column for column in (*first, *second) if id(column) not in replaced]
-        out.merged = merged
-        return conditions
-
-    def _equate(self, a: TypedSql, c: TypedSql) -> tuple[str, Expr]:
-        sql = operators.compare(self.builder, "=", a, c).sql
+    def _equate(self, a: BoundExpr, c: BoundExpr) -> Expr:
+        check_comparison(self.context, "=", a, c)
+        for e in (a, c):
+            record_column_read(self.context.plan_ctx, e.origin.relation, e.name)
         try:
-            return sql, compare(self.builder, "=", a, c)
+            return compare(self.context, "=", a, c)
         except NoRowFormError:
-            return sql, Unsupported(types.BOOL)
-
-    def _column_sql(self, column: RelationColumn) -> TypedSql:
-        return self.selects.translator.column_sql(column)
+            return Unsupported(types.BOOL)
 
 
-def _leaf(sql: str, relation: Relation) -> JoinTree:
-    if type(relation.source) is Source:
-        relation.source = Source(relation.alias)
-    for position, column in enumerate(relation.columns):
-        column.relation, column.position = relation, position
-    return JoinTree(sql, [relation], [c for c in relation.columns if not c.invisible], bound=relation.source)
+def _merge(
+    first: JoinTree, second: JoinTree, pairs: list[tuple[RelationColumn, RelationColumn]]
+) -> tuple[list[RelationColumn], dict[str, RelationColumn]]:
+    """Return the columns of ``*`` and the common columns of a join with USING or NATURAL.
+
+    The common columns appear once, before the others, in the order of the `first` table.
+    """
+    positions, replaced = {column: at for at, column in enumerate(first.star)}, {c for pair in pairs for c in pair}
+    common = sorted((column for column, _ in pairs), key=lambda column: positions.get(column, len(positions)))
+    others = [column for column in (*first.star, *second.star) if column not in replaced]
+    return common + others, {column.name.lower(): column for column in common}
+
+
+def _leaf(table: BoundTable) -> JoinTree:
+    return JoinTree(table, table.relation.source, [table.relation], [c for c in table.columns if not c.invisible])
 
 
 def _find_column(tree: JoinTree, name: str) -> RelationColumn:

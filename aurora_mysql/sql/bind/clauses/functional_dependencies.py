@@ -1,7 +1,7 @@
 """Functional dependences for ONLY_FULL_GROUP_BY: find the columns that have one value in each group.
 
 The rules are MySQL's: unique keys whose columns cannot be NULL, generated columns, equalities in WHERE and in joins,
-and the same rules inside views, derived tables and CTEs. A column is identified by its DuckDB reference.
+and the same rules inside views, derived tables and CTEs.
 
 The result only decides whether a query is accepted. It must not be used to simplify a grouping, because values that
 compare equal can still fall into different groups (1 and '01').
@@ -9,17 +9,17 @@ compare equal can still fall into different groups (1 and '01').
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
+from aurora_mysql.sql.bind.scope import JoinCondition, Scope
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
-from aurora_mysql.sql.lower.duckdb.scope import JoinCondition, Relation, RelationColumn, Scope, normalize_names
-from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import conjuncts, row_items
 from aurora_mysql.sql.parse.parser import LIST_PARAM
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
@@ -28,32 +28,31 @@ from aurora_mysql.sql.parse.tokens.lexer import tokenize
 #: Predicates that are never true if one of their two operands is NULL.
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like)
 
-#: A select item as (expression, name, None), or as (None, name, column) if it comes from a star.
-Entry = tuple[exp.Expression | None, str, RelationColumn | None]
-
 
 @dataclass(frozen=True, slots=True)
 class _Rule:
     """Rows that agree in all `sources` also agree in all `targets`, provided that no column of `non_null` is NULL."""
 
-    sources: frozenset[str]
-    targets: frozenset[str]
-    non_null: frozenset[str] = frozenset()
+    sources: frozenset[RelationColumn]
+    targets: frozenset[RelationColumn]
+    non_null: frozenset[RelationColumn] = frozenset()
 
 
 class Dependences:
     """The functional dependences of one SELECT. Most queries need none, so they are collected on first use."""
 
-    def __init__(self, node: exp.Select, scope: Scope, entries: Sequence[Entry]) -> None:
+    def __init__(self, node: exp.Select, scope: Scope) -> None:
         self._where = node.args.get("where")
-        self._scope, self._entries = scope, entries
+        self._scope, self._entries = scope, scope.entries
         self._outputs: dict[tuple[frozenset[int], frozenset[int]], frozenset[int]] = {}
 
     def break_cycles(self) -> None:
         """Break the reference cycle through the scope's grouping when planning ends."""
         self._scope = Scope()
 
-    def closure(self, columns: Iterable[str], non_null: Iterable[str] = ()) -> set[str]:
+    def closure(
+        self, columns: Iterable[RelationColumn], non_null: Iterable[RelationColumn] = ()
+    ) -> set[RelationColumn]:
         """Return the columns of the FROM clause that `columns` determine, including themselves.
 
         `non_null` are columns in which an outer query rejects NULL.
@@ -76,11 +75,11 @@ class Dependences:
             self._outputs[positions, non_null] = self._find_outputs(positions, non_null)
         return self._outputs[positions, non_null]
 
-    def _selected_columns(self, positions: Iterable[int]) -> list[str]:
+    def _selected_columns(self, positions: Iterable[int]) -> list[RelationColumn]:
         """Return the columns among the select items at `positions`."""
         entries = (self._entries[position] for position in positions)
-        columns = (column if item is None else _column(item, self._scope) for item, _, column in entries)
-        return [column.sql for column in columns if column is not None]
+        columns = (column if item is None else find_named_column(item, self._scope) for item, _, column in entries)
+        return [column for column in columns if column is not None]
 
     def _find_outputs(self, positions: frozenset[int], non_null: frozenset[int]) -> frozenset[int]:
         scope, group = self._scope, self._scope.group
@@ -89,36 +88,35 @@ class Dependences:
         known = self.closure(self._selected_columns(positions), self._selected_columns(non_null))
         if group is not None:
             entries = (self._entries[position] for position in positions)
-            items = [normalize_names(item, scope).unnest() for item, _, _ in entries if item is not None]
-            keys = [key.unnest() for key, _ in group.nodes]
-            if all(key in items or (isinstance(key, exp.Column) and key.name in known) for key in keys):
+            items = [normalize_names(item, scope) for item, _, _ in entries if item is not None]
+            if all(key in items or key in known for key, _ in group.nodes):
                 return frozenset(range(len(self._entries)))
         determined = set(positions)
         for position, (item, _, column) in enumerate(self._entries):
-            inputs = {column.sql} if column is not None else None if item is None else _inputs(item, scope)
+            inputs = {column} if column is not None else None if item is None else _inputs(item, scope)
             if inputs is not None and inputs <= known:
                 determined.add(position)
         return frozenset(determined)
 
     @cached_property
-    def _rejected_by_where(self) -> set[str]:
+    def _rejected_by_where(self) -> set[RelationColumn]:
         return set() if self._where is None else _rejects_null(self._where.this, self._scope)
 
     @cached_property
-    def _non_null(self) -> set[str]:
+    def _non_null(self) -> set[RelationColumn]:
         """Return the columns in which the conditions let no stored NULL through."""
         columns = set(self._rejected_by_where)
         for join in self._scope.joins:
-            rejected = {column.sql for pair in join.using for column in pair}
+            rejected = {column for pair in join.using for column in pair}
             if join.on is not None:
                 rejected |= _rejects_null(join.on, join.scope)
             optional = self._optional_columns(join)
             columns |= rejected & optional if optional else rejected
         return columns
 
-    def _optional_columns(self, join: JoinCondition) -> set[str]:
+    def _optional_columns(self, join: JoinCondition) -> set[RelationColumn]:
         """Return the columns that `join` may fill with NULL. There are none if WHERE makes it an inner join."""
-        optional = {column.sql for relation in join.optional for column in relation.columns}
+        optional = {column for relation in join.optional for column in relation.columns}
         return optional if optional.isdisjoint(self._rejected_by_where) else set()
 
     @cached_property
@@ -131,15 +129,17 @@ class Dependences:
         return rules
 
 
-def _through_query(relation: Relation, known: set[str], non_null: set[str]) -> set[str]:
+def _through_query(
+    relation: Relation, known: set[RelationColumn], non_null: set[RelationColumn]
+) -> set[RelationColumn]:
     """Return the columns of a view, derived table or CTE that the `known` ones determine."""
     if relation.determined_outputs is None or not relation.lateral_inputs <= known:
         return set()
-    positions = frozenset(at for at, column in enumerate(relation.columns) if column.sql in known)
+    positions = frozenset(at for at, column in enumerate(relation.columns) if column in known)
     if relation.nullable and not positions:
         return set()  # An outer join turns even a constant into NULL in some rows.
-    present = frozenset(at for at, column in enumerate(relation.columns) if column.sql in non_null)
-    return {relation.columns[at].sql for at in relation.determined_outputs(positions, present)}
+    present = frozenset(at for at, column in enumerate(relation.columns) if column in non_null)
+    return {relation.columns[at] for at in relation.determined_outputs(positions, present)}
 
 
 def _table_rules(relation: Relation) -> Iterator[_Rule]:
@@ -147,7 +147,7 @@ def _table_rules(relation: Relation) -> Iterator[_Rule]:
     table = relation.table
     if table is None:
         return
-    by_name = {column.name.lower(): column.sql for column in relation.columns}
+    by_name = {column.name.lower(): column for column in relation.columns}
     nullable = {by_name[column.name.lower()] for column in table.columns if column.nullable}
     for index in table.indexes:
         names = {name.lower() for name in index.columns}
@@ -168,9 +168,9 @@ def _names_in(source: str) -> set[str]:
     return {str(token.value).lower() for token, after in pairs if token.kind in ("word", "ident") and after != "("}
 
 
-def _join_rules(join: JoinCondition, optional: set[str]) -> Iterator[_Rule]:
+def _join_rules(join: JoinCondition, optional: set[RelationColumn]) -> Iterator[_Rule]:
     rules = [rule for left, right in join.using for rule in (_implies(left, right), _implies(right, left))]
-    inputs = {column.sql for pair in join.using for column in pair}
+    inputs = {column for pair in join.using for column in pair}
     if join.on is not None:
         rules += _equality_rules(join.on, join.scope)
         inputs = _referenced_columns(join.on, join.scope)
@@ -184,21 +184,21 @@ def _join_rules(join: JoinCondition, optional: set[str]) -> Iterator[_Rule]:
 
 
 def _implies(source: RelationColumn, target: RelationColumn) -> _Rule:
-    return _Rule(frozenset((source.sql,)), frozenset((target.sql,)))
+    return _Rule(frozenset((source,)), frozenset((target,)))
 
 
 def _equality_rules(condition: exp.Expression, scope: Scope) -> Iterator[_Rule]:
     """Yield a rule for each column that `condition` makes equal to another column or to a constant."""
     for left, right in _equalities(condition):
         for one, other in ((left, right), (right, left)):
-            target = _column(one, scope)
+            target = find_named_column(one, scope)
             if target is None:
                 continue
-            source = _column(other, scope)
+            source = find_named_column(other, scope)
             if source is not None:
                 yield _implies(source, target)
             elif _inputs(other, scope) == set():
-                yield _Rule(frozenset(), frozenset((target.sql,)))
+                yield _Rule(frozenset(), frozenset((target,)))
 
 
 def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp.Expression]]:
@@ -211,7 +211,7 @@ def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp
                 yield from zip(left, right, strict=True)
 
 
-def _rejects_null(condition: exp.Expression, scope: Scope) -> set[str]:
+def _rejects_null(condition: exp.Expression, scope: Scope) -> set[RelationColumn]:
     """Return the columns of `scope` that are not NULL where `condition` is true."""
     operands: list[exp.Expression] = []
     for node in conjuncts(condition):
@@ -221,8 +221,8 @@ def _rejects_null(condition: exp.Expression, scope: Scope) -> set[str]:
             operands.append(node.this)
         elif isinstance(node, exp.Not) and isinstance(node.this, exp.Is) and isinstance(node.this.expression, exp.Null):
             operands.append(node.this.this)
-    columns = (_column(operand, scope) for operand in operands)
-    return {column.sql for column in columns if column is not None}
+    columns = (find_named_column(operand, scope) for operand in operands)
+    return {column for column in columns if column is not None}
 
 
 def _has_one_value(node: exp.In) -> bool:
@@ -232,24 +232,12 @@ def _has_one_value(node: exp.In) -> bool:
     )
 
 
-def _column(node: exp.Expression, scope: Scope) -> RelationColumn | None:
-    """Return the column of `scope` that `node` names, or None for any other expression and for an outer reference."""
-    while isinstance(node, exp.Paren):
-        node = node.this
-    if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star) or is_bare_call(node):
-        return None
-    try:
-        return scope.find(node.name, node.table, node.db)
-    except MySQLError:
-        return None  # Only a name inside a subquery can be ambiguous here, and it belongs to that subquery.
+def _referenced_columns(node: exp.Expression, scope: Scope) -> set[RelationColumn]:
+    columns = (find_named_column(name, scope) for name in node.find_all(exp.Column))
+    return {column for column in columns if column is not None}
 
 
-def _referenced_columns(node: exp.Expression, scope: Scope) -> set[str]:
-    columns = (_column(name, scope) for name in node.find_all(exp.Column))
-    return {column.sql for column in columns if column is not None}
-
-
-def _inputs(node: exp.Expression, scope: Scope) -> set[str] | None:
+def _inputs(node: exp.Expression, scope: Scope) -> set[RelationColumn] | None:
     """Return the columns of `scope` that decide the value of `node`, or None if it depends on more than those."""
     for part in node.find_all(exp.Expression):
         if isinstance(part, exp.Window | exp.Table | exp.Any | exp.All | exp.PropertyEQ) or is_aggregate(part):

@@ -1,47 +1,42 @@
-"""Translate GROUP BY: the grouping keys, and the columns that are functionally dependent on them."""
+"""Binds GROUP BY: the grouping keys, and the columns that are functionally dependent on them."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Iterator
 from functools import cache, partial
+from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.clauses.functional_dependencies import Dependences
-from aurora_mysql.sql.bind.operations.conversions import to_displayed
-from aurora_mysql.sql.bind.operations.nodes import get_bound
-from aurora_mysql.sql.bind.protocols import ScalarTranslator
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
+from aurora_mysql.sql.bind.names import find_owner
+from aurora_mysql.sql.bind.positions import is_bound_value, position_of
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import make_group_term, to_displayed
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
+from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey
+from aurora_mysql.sql.bound_tree.relations import DeterminedOutputs, RelationColumn
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.functions.aggregates import (
-    aggregate_order,
-    call_name,
-    contains_aggregate,
-    contains_window,
-    is_bound_value,
-    position_of,
-)
-from aurora_mysql.sql.lower.duckdb.comparison_keys import (
-    bytewise,
-    collated_sql,
-    group_key,
-    is_ci,
-    is_local_timestamp,
-    needs_group_key,
-)
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, round_to_display_scale
-from aurora_mysql.sql.lower.duckdb.scope import Grouping, Scope, display_name, normalize_names
-from aurora_mysql.sql.parse.bare_calls import is_bare_call
+from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
-
-#: (item without its alias, its alias or '')
-Item = tuple[exp.Expression, str]
+from aurora_mysql.sql.type_rules.numbers import derive_displayed_type
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A key in a SELECT's meta: it was made from a query that has passed the checks of ONLY_FULL_GROUP_BY.
 GROUPING_CHECKED = "grouping_checked"
+#: Type kinds in ascending order of grouping cost.
+_KINDS_BY_COST = ("int", "uint", "bool", "date", "decimal")
+
+#: One side of an equality: a column, or the type of a literal.
+_Side = RelationColumn | SqlType
 
 
 def only_full_group_by(plan_ctx: PlanContext) -> bool:
@@ -49,77 +44,80 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
     return SqlMode.ONLY_FULL_GROUP_BY in plan_ctx.settings.sql_mode
 
 
-def group_by(
-    translator: ScalarTranslator, node: exp.Select, scope: Scope, items: list[Item]
-) -> tuple[Grouping, list[str], bool]:
-    """Return the grouping, the SQL of its keys, and whether it is WITH ROLLUP. Raises 1056, 1054, 1111."""
-    group = node.args["group"]
+def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:
+    """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
+    context = binder.context
+    parts = (*node.expressions, node.args.get("having"), node.args.get("order"))
+    if node.args.get("group") is not None:
+        scope.group = _bind_group_by(binder, node, scope)
+    elif any(part is not None and _has_own_aggregate(context, part, scope) for part in parts):
+        scope.group = Grouping(implicit=True)
+    dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
+    if (group := scope.group) is not None:
+        group.strict = only_full_group_by(context.plan_ctx) and not node.meta.get(GROUPING_CHECKED)
+        context.has_null_rows |= group.implicit or group.rollup
+        if not group.rollup:  # As in MySQL, WITH ROLLUP determines no columns.
+            group.dependent_columns = cache(partial(dependences.closure, group.columns))
+    return dependences.determined_outputs
+
+
+def _has_own_aggregate(context: BindContext, node: exp.Expression, scope: Scope) -> bool:
+    """Return True if `node` has an aggregate of this query, as opposed to one over an enclosing query's columns."""
+    if not contains_aggregate(node):
+        return False
+    if scope.parent is None or contains_window(node):
+        return True
+    parts: Iterator[Any] = node.walk(prune=lambda part: isinstance(part, exp.Query))
+    owners = (find_owner(context, part, scope) for part in parts if is_aggregate(part))
+    return any(owner is scope or not owner.aggregates_allowed or owner.aggregate_depth for owner in owners)
+
+
+def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
+    """Bind the GROUP BY clause of `node`. Raises 1056, 1054, 1111."""
+    context, clause = binder.context, node.args["group"]
     for part in ("cube", "grouping_sets", "totals", "all"):
-        if group.args.get(part):
+        if clause.args.get(part):
             raise mysql_error(1064, part, 1)
-    out = Grouping([], strict=only_full_group_by(translator.builder.plan_ctx), rollup=bool(group.args.get("rollup")))
-    key_sqls: list[str] = []
+    group = Grouping(BoundGrouping(rollup=bool(clause.args.get("rollup"))))
     scope.clause = "group statement"
-    for expression in group.expressions:
-        target = unwrap_scalar(expression)
-        position = position_of(translator, target, len(scope.entries), "group statement")
-        if out.strict and is_bound_value(translator, target):
-            position = _find_bound_position(translator, target, scope)
-        if position is not None:
-            target = _get_select_item(scope, position)
-        elif isinstance(target, exp.Column) and not target.table and scope.find(target.name, "", "") is None:
-            target = next((n for n, alias in items if alias.lower() == target.name.lower()), target)
+    for item in clause.expressions:
+        target = _resolve_item(context, unwrap_scalar(item), scope)
         if contains_aggregate(target):
             raise mysql_error(1056, target.sql(dialect="mysql"))
-        translator.builder.pinning += 1
+        context.pinning += 1
         try:
-            e = translator.expr(target, scope)
+            e = binder.bind(target, scope)
         finally:
-            translator.builder.pinning -= 1
-        translator.builder.pin_literals(target)
-        original_sql = e.sql
-        value = to_displayed(get_bound(e))
-        e = round_to_display_scale(e)
-        e.bound = value
-        out.values.append(e)
-        key = group_key(e)
-        if e.type.kind == "null":
-            key = "CAST(NULL AS VARCHAR)"
-        elif out.rollup and not target.find(exp.Column):
-            key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
-        # With ROLLUP, a repeated key keeps its value until its first occurrence is rolled up.
-        number = out.keys.index(key) if key in out.keys else len(out.keys)
-        out.keys.append(key)
-        one_case = None if out.rollup else e.one_case
-        if one_case is not None:
-            translator.builder.assume(one_case)
-            key = bytewise(e.sql)
-        grouped = TypedSql(
-            key, e.type, collated=e.collated or key != e.sql, name=e.name, origin=e.origin, one_case=one_case
-        )
-        if is_local_timestamp(grouped):
-            grouped.sql = f"({key})"  # a group has no instant to be sorted by
-        key_sqls.append(key)
-        output = (
-            TypedSql(first_of_group(e, key, out.rollup), e.type) if needs_group_key(e) else restore_collation(grouped)
-        )
-        output.bound = grouped.bound = tree.RollupKey(e.type, block=scope.block, number=number) if out.rollup else value
-        out.nodes.append((normalize_names(target, scope), output))
-        out.columns[original_sql] = grouped
-    pairs = [(_sql(a), _sql(c)) for a, c in _equal_pairs(translator, node, scope, outer=True)]
-    out.determined = _closure(translator, scope, set(out.columns), pairs)
-    if not out.rollup:
-        key_sqls = _drop_redundant_keys(translator, node, scope, out, key_sqls)
-    return out, key_sqls, out.rollup
+            context.pinning -= 1
+        context.pin_literals(target)
+        _add_key(group, normalize_names(target, scope), e, scope.block)
+    columns = {column for key in group.bound.keys if (column := _find_unchanged_column(key.args[0])) is not None}
+    group.determined = _find_closure(scope, columns, _list_equal_pairs(node, scope, outer=True))
+    if len(group.nodes) > 1 and not group.rollup:
+        group.bound.redundant = _find_redundant_keys(node, scope, group)
+    return group
 
 
-def _find_bound_position(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> int | None:
+def _resolve_item(context: BindContext, item: exp.Expression, scope: Scope) -> exp.Expression:
+    """Return the select item that an item of GROUP BY numbers or names, or else that item."""
+    position = position_of(context, item, len(scope.entries), scope.clause)
+    if is_bound_value(context, item) and only_full_group_by(context.plan_ctx):
+        position = _find_bound_position(context, item, scope)
+    if position is not None:
+        return _get_select_item(scope, position)
+    if isinstance(item, exp.Column) and not item.table and scope.find(item.name, "", "") is None:
+        name = item.name.lower()
+        return next((one for one, alias, _ in scope.entries if one is not None and alias.lower() == name), item)
+    return item
+
+
+def _find_bound_position(context: BindContext, node: exp.Expression, scope: Scope) -> int | None:
     """Return the select item that the value of ``GROUP BY ?`` numbers, if ONLY_FULL_GROUP_BY requires it to be grouped.
 
     Earlier releases read the value as a position. For such an item that either changes nothing, because the other keys
     determine it, or accepts a query that MySQL refuses.
     """
-    translator.builder.pin_literals(node)
+    context.pin_literals(node)
     if node.is_string or not node.name.isdigit() or not 1 <= int(node.name) <= len(scope.entries):
         return None
     item = _get_select_item(scope, position := int(node.name) - 1)
@@ -136,78 +134,64 @@ def _get_select_item(scope: Scope, position: int) -> exp.Expression:
     return exp.column(column.name, column.relation.alias, column.relation.database or None, quoted=True)
 
 
-def accept_dependent_columns(group: Grouping, dependences: Dependences) -> None:
-    """Let `group` accept the columns that its keys determine. As in MySQL, WITH ROLLUP determines none."""
-    if not group.rollup:
-        keys = (key.unnest() for key, _ in group.nodes)
-        columns = [key.name for key in keys if isinstance(key, exp.Column)]
-        group.dependent_columns = cache(partial(dependences.closure, columns))
+def _add_key(group: Grouping, item: exp.Expression | RelationColumn, e: BoundExpr, block: tree.Block) -> None:
+    t = derive_displayed_type(e.type)
+    value = to_displayed(get_row_form(e))
+    group.terms += (make_group_term(relabel(value, t)),)
+    # With ROLLUP, a repeated key keeps its value until its first occurrence is rolled up.
+    number = next((key.number for other, key in group.nodes if other == item), len(group.nodes))
+    key = GroupKey("group_key", t, (e,), block=block, number=number, has_literals=e.has_literals)
+    key.row_form = tree.RollupKey(t, block=block, number=number) if group.rollup else value
+    if e.origin is not None:
+        group.columns[e.origin] = key
+        if t is e.type:
+            key.name, key.origin = e.name, e.origin
+    group.nodes.append((item, key))
+    group.bound.keys.append(key)
 
 
-def restore_collation(key: TypedSql) -> TypedSql:
-    return key if key.one_case is None else replace(key, sql=collated_sql(replace(key, collated=False)))
+def _find_unchanged_column(e: BoundExpr) -> RelationColumn | None:
+    """Return the column that `e` reads, also through a conversion without effect, such as DATE() of a DATE."""
+    while e.origin is None and len(e.args) == 1:
+        (arg,) = e.args
+        value = e.row_form.operands[0] if isinstance(e.row_form, tree.Relabel) else e.row_form
+        converts_time = e.type.temporal and e.operation in ("date", "time", "timestamp", "cast")
+        is_same = converts_time or (value is not None and value is arg.row_form)
+        if not is_same or e.explicit or (e.type.kind, e.type.scale) != (arg.type.kind, arg.type.scale):
+            return None
+        e = arg
+    return e.origin if isinstance(e.origin, RelationColumn) else None
 
 
-def first_of_group(e: TypedSql, key: str, rollup: bool) -> str:
-    """Return the value shown for a string grouped by a separate `key`: the first row's, or NULL in a ROLLUP row."""
-    first = f"first({e.sql})"
-    return f"CASE WHEN GROUPING({key}) = 0 THEN {first} END" if rollup else first
-
-
-#: Type kinds in ascending order of grouping cost.
-_KINDS_BY_COST = ("int", "uint", "bool", "date", "decimal")
-
-
-def _drop_redundant_keys(
-    translator: ScalarTranslator, node: exp.Select, scope: Scope, group: Grouping, key_sqls: list[str]
-) -> list[str]:
-    """Drop the keys that the other keys determine, since grouping by strings is many times as expensive.
+def _find_redundant_keys(node: exp.Select, scope: Scope, group: Grouping) -> set[RelationColumn]:
+    """Return columns of GROUP BY that the other keys determine, since grouping by strings is many times as expensive.
 
     Only equalities that also imply the same group may be used here.
     """
-    pairs = [
-        (_sql(a), _sql(c)) for a, c in _equal_pairs(translator, node, scope, outer=False) if _group_identically(a, c)
-    ]
-    columns = [(sql, e) for sql, e in group.columns.items() if e.origin is not None]
-    columns.sort(
-        key=lambda pair: (
-            _KINDS_BY_COST.index(pair[1].type.kind) if pair[1].type.kind in _KINDS_BY_COST else len(_KINDS_BY_COST)
-        )
-    )
-    for sql, e in reversed(columns):
-        rest = set(group.columns) - {sql}
-        if rest and e.sql in key_sqls and sql in _closure(translator, scope, rest, pairs):
-            del group.columns[sql]
-            group.redundant.add(sql)
-            key_sqls = [text for text in key_sqls if text != e.sql]
-    return key_sqls
+    pairs = [pair for pair in _list_equal_pairs(node, scope, outer=False) if _group_identically(*pair)]
+    kept, has_other_keys = set(group.columns), any(key.origin is None for key in group.bound.keys)
+    columns = [column for column, key in group.columns.items() if key.origin is not None]
+    columns.sort(key=lambda column: (*_KINDS_BY_COST, column.type.kind).index(column.type.kind))
+    for column in reversed(columns):
+        rest = kept - {column}
+        if (rest or has_other_keys) and column in _find_closure(scope, rest, pairs):
+            kept = rest
+    return group.columns.keys() - kept
 
 
-def _group_identically(a: TypedSql, c: TypedSql) -> bool:
+def _group_identically(left: _Side, right: _Side) -> bool:
     """Return True if equality of the two implies that values fall into one group, unlike 1 = '01'."""
-    if a.is_literal or c.is_literal:
-        kinds = {a.type.kind, c.type.kind}
+    a, c = (side if isinstance(side, SqlType) else side.type for side in (left, right))
+    kinds = {a.kind, c.kind}
+    if isinstance(left, SqlType) or isinstance(right, SqlType):
         # A DOUBLE equals several large integers or decimals.
         return kinds == {"string"} or kinds <= {"int", "uint", "bool", "decimal"}
-    if a.type.integral and c.type.integral:
-        return True
-    return (
-        a.type.kind == c.type.kind
-        and a.type.collation == c.type.collation
-        and a.type.kind in ("string", "decimal", "date")
-    )
+    return (a.integral and c.integral) or (a.collation == c.collation and kinds in ({"string"}, {"decimal"}, {"date"}))
 
 
-def _sql(e: TypedSql) -> str:
-    """Return a column's SQL, or '' for a literal."""
-    return "" if e.is_literal else e.sql
-
-
-def _equal_pairs(
-    translator: ScalarTranslator, node: exp.Select, scope: Scope, *, outer: bool
-) -> list[tuple[TypedSql, TypedSql]]:
+def _list_equal_pairs(node: exp.Select, scope: Scope, *, outer: bool) -> list[tuple[_Side, _Side]]:
     """Return the pairs of columns and literals that the conditions equate, with `outer` also in left joins."""
-    pairs: list[tuple[TypedSql, TypedSql]] = []
+    pairs: list[tuple[_Side, _Side]] = []
     conditions = [node.args["where"].this] if node.args.get("where") is not None else []
     where_count = len(conditions)
     for join in node.args.get("joins") or []:
@@ -223,94 +207,28 @@ def _equal_pairs(
         elif isinstance(condition, exp.Paren):
             conditions.append(condition.this)
         elif isinstance(condition, exp.EQ):
-            left, right = (
-                _column_or_literal(translator, side, scope) for side in (condition.this, condition.expression)
-            )
+            left, right = (_describe_side(side, scope) for side in (condition.this, condition.expression))
             if left is not None and right is not None:
                 pairs.append((left, right))
     return pairs
 
 
-def _closure(translator: ScalarTranslator, scope: Scope, known: set[str], pairs: list[tuple[str, str]]) -> set[str]:
-    """Return the columns that `known` determines through table keys and the equalities `pairs` ('' is a literal)."""
-    known = set(known)
-    grown = True
-    while grown:
+def _describe_side(node: exp.Expression, scope: Scope) -> _Side | None:
+    if isinstance(node, exp.Literal):
+        return types.STRING if node.is_string else types.DOUBLE if "e" in node.this.lower() else types.INT
+    return find_named_column(node, scope) if isinstance(node, exp.Column) else None
+
+
+def _find_closure(scope: Scope, columns: set[RelationColumn], pairs: list[tuple[_Side, _Side]]) -> set[RelationColumn]:
+    """Return the columns that `columns` determine through table keys and the equalities `pairs`."""
+    known, before = set(columns), -1
+    while len(known) > before:
         before = len(known)
-        for left, right in pairs:
-            if not left or left in known:
-                known.add(right)
-            if not right or right in known:
-                known.add(left)
+        for pair in pairs:
+            if any(isinstance(side, SqlType) or side in known for side in pair):
+                known.update(side for side in pair if isinstance(side, RelationColumn))
         for relation in scope.relations:
             table = relation.table
-            if table is None or table.key_index is None:
-                continue
-            key = [relation.find(c) for c in table.key_columns]
-            if all(c is not None and translator.column_sql(c).sql in known for c in key):
-                known |= {translator.column_sql(c).sql for c in relation.columns}
-        grown = len(known) > before
-    known.discard("")
+            if table and table.key_index is not None and known.issuperset(map(relation.find, table.key_columns)):
+                known.update(relation.columns)
     return known
-
-
-def _column_or_literal(translator: ScalarTranslator, node: exp.Expression, scope: Scope) -> TypedSql | None:
-    if isinstance(node, exp.Literal):
-        t = types.STRING if node.is_string else types.DOUBLE if "e" in node.this.lower() else types.INT
-        return TypedSql("", t, value=node.this)
-    if isinstance(node, exp.Column) and not isinstance(node.this, exp.Star) and not is_bare_call(node):
-        column = scope.find(node.name, node.table, node.db)
-        return None if column is None else translator.column_sql(column)
-    return None
-
-
-def check_grouping(e: TypedSql, owner: Scope, node: exp.Column) -> TypedSql:
-    """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group."""
-    group = owner.group
-    if group is None or owner.aggregate_depth:
-        return e
-    value = _read_in_group(e, owner, group, node)
-    value.bound = group.columns.get(e.sql, e).bound
-    return value
-
-
-def _read_in_group(e: TypedSql, owner: Scope, group: Grouping, node: exp.Column) -> TypedSql:
-    grouped = group.columns.get(e.sql)
-    if grouped is not None:
-        if needs_group_key(e):
-            value = first_of_group(e, grouped.sql, group.rollup)
-            return TypedSql(value, e.type, collated=e.collated, name=e.name, origin=e.origin)
-        if (
-            not group.rollup
-            and grouped.type.kind == "string"
-            and is_ci(grouped.type.collation)
-            and grouped.sql == e.sql
-        ):
-            # Equal strings may be spelled differently. The group shows the spelling of its first row.
-            return TypedSql(
-                f"first({grouped.sql})",
-                grouped.type,
-                collated=grouped.collated,
-                name=grouped.name,
-                origin=grouped.origin,
-            )
-        return restore_collation(grouped)
-    if e.sql in group.redundant:
-        return TypedSql(f"first({e.sql})", e.type, collated=e.collated, name=e.name, origin=e.origin)
-    is_accepted = e.sql in group.determined or not group.strict
-    if is_accepted or (e.origin is not None and e.origin.sql in group.dependent_columns()):
-        # DuckDB's any_value() skips NULLs, and so would combine the columns of different rows.
-        order = "" if group.strict or e.sql in group.determined else aggregate_order(owner)
-        return TypedSql(f"first({e.sql}{order})", e.type, name=e.name, collated=False)
-    full_name = e.name
-    if e.origin is not None and e.origin.relation is not None:
-        relation = e.origin.relation
-        full_name = ".".join(p for p in (relation.database, relation.alias, e.name) if p)
-    if group.implicit:
-        raise mysql_error(1140, owner.item_number or 1, full_name)
-    clause = {"order clause": "ORDER BY", "having clause": "HAVING"}.get(owner.clause, "SELECT list")
-    if clause == "HAVING":
-        raise mysql_error(1054, display_name(node), "having clause")
-    raise mysql_error(
-        1055, owner.item_number or 1, f"{clause if clause == 'SELECT list' else clause + ' clause'}", full_name
-    )

@@ -1,8 +1,7 @@
-"""Translate JSON_TABLE to a lateral subquery over the `my_json_table` UDF."""
+"""Binds JSON_TABLE: its document, the types of its columns, and its specification for the `my_json_table` UDF."""
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 from sqlglot import exp
@@ -11,9 +10,12 @@ from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bind.protocols import QueryTranslator
-from aurora_mysql.sql.lower.duckdb.expression import WARN, as_document, text_literal
-from aurora_mysql.sql.lower.duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.bind.output import check_column_names
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.queries import JsonTable
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -22,35 +24,22 @@ _STRING_TYPES |= {"MEDIUMTEXT": "mediumtext", "LONGTEXT": "longtext", "TINYTEXT"
 _INTEGERS = {"TINYINT": "tinyint", "SMALLINT": "smallint", "MEDIUMINT": "mediumint", "INT": "int", "BIGINT": "bigint"}
 
 
-def json_table(selects: QueryTranslator, node: exp.JSONTable, alias: str, scope: Scope) -> tuple[str, Relation]:
-    """Return the table's SQL and relation. `scope` holds the preceding tables, which the document may reference.
+def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scope) -> JsonTable:
+    """Bind the table. `scope` holds the preceding tables, which the document may reference.
 
     Raises:
         MySQLError: 3667 without an alias, 1060 for a duplicate column, 1235 for an unsupported type.
     """
     if not alias:
         raise mysql_error(3667)
-    builder = selects.builder
-    builder.pin_literals(node.args["path"])
-    builder.pin_literals(node.args["schema"])
+    context = binder.context
+    context.pin_literals(node.args["path"])
+    context.pin_literals(node.args["schema"])
     columns: list[tuple[str, SqlType]] = []
-    specification = [
-        node.args["path"].name,
-        _columns(node.args["schema"], columns, builder.plan_ctx.settings.zone_name),
-    ]
-    seen: set[str] = set()
-    for name, _ in columns:
-        if name.lower() in seen:
-            raise mysql_error(1060, name)
-        seen.add(name.lower())
-    document = as_document(selects.translator.expr(node.this, scope))
-    sql_alias, rows = builder.alias(), builder.alias("j")
-    items = [f"{_value(f'{rows}.v[{i}]', t)} AS c{i}" for i, (_, t) in enumerate(columns, 1)]
-    call = f"my_json_table({document}, {text_literal(json.dumps(specification))})"
-    lateral = "LATERAL " if scope.relations else ""
-    sql = f"{lateral}(SELECT {', '.join(items)} FROM (SELECT unnest({call}) AS v) AS {rows}) AS {sql_alias}"
-    outputs = [RelationColumn(n, f"{sql_alias}.c{i}", t) for i, (n, t) in enumerate(columns, 1)]
-    return sql, Relation(alias, "", sql_alias, outputs)
+    specification = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings.zone_name)]
+    check_column_names([name for name, _ in columns], len(columns))
+    relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=tree.Source(alias))
+    return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
 
 
 def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], time_zone: str) -> list[dict[str, Any]]:
@@ -123,11 +112,3 @@ def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, Any]]:
     if base == "TIME":
         return types.time(arguments[0] if arguments else 0), {"kind": "time"}
     raise unsupported(f"JSON_TABLE column of type {base}")
-
-
-def _value(sql: str, t: SqlType) -> str:
-    if t.kind in ("string", "json"):
-        return sql
-    if t.kind == "time":
-        return f"my_time({sql}, {WARN})"
-    return f"CAST({sql} AS {types.duckdb_type(t)})"

@@ -1,128 +1,171 @@
-"""Translate ORDER BY to DuckDB sort keys."""
+"""Binds ORDER BY and LIMIT."""
 
 from __future__ import annotations
+
+from collections.abc import Sequence
 
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.clauses.grouping import only_full_group_by
-from aurora_mysql.sql.bind.clauses.row_order import Order
-from aurora_mysql.sql.bind.operations.conversions import make_order_term
-from aurora_mysql.sql.bind.operations.nodes import get_bound
-from aurora_mysql.sql.bind.protocols import ScalarTranslator
-from aurora_mysql.sql.bound_tree.tree import OrderTerm
-from aurora_mysql.sql.functions.aggregates import call_name, position_of
-from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.scope import Relation, RelationColumn, Scope
+from aurora_mysql.sql.bind.columns import bind_column
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.output import COUNTED_LIMITS, make_derived_table
+from aurora_mysql.sql.bind.positions import position_of
+from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
+from aurora_mysql.sql.bind.row_forms.conversions import make_order_term
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.analysis import is_same_value
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.queries import BoundQuery, SortedQuery, SortKey
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.literals import limit_value
 
-#: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
-MAX_SORTED_COLUMNS = 1_000
+#: The select items with their names.
+_Items = Sequence[tuple[BoundExpr, str]]
 
 
-def order_terms(
-    translator: ScalarTranslator,
-    order: exp.Expression,
-    scope: Scope,
-    items: list[tuple[TypedSql, str]],
-    hidden: list[str] | None = None,
-) -> Order:
-    """Return the sort keys of ORDER BY. For DISTINCT, keys that must be selected in addition go to `hidden`."""
-    terms: list[str] = []
-    bound: list[OrderTerm] = []
+def bind_order(
+    binder: Binder, order: exp.Expression, scope: Scope, items: _Items = (), *, is_distinct: bool = False
+) -> list[SortKey]:
+    """Return the keys of ORDER BY, without the constant ones."""
+    keys: list[SortKey] = []
     for ordered in order.expressions:
         node = unwrap_scalar(ordered.this if isinstance(ordered, exp.Ordered) else ordered)
-        position = position_of(translator, node, len(items), "order clause")
+        position = position_of(binder.context, node, len(items), "order clause")
         if position is None and isinstance(node, exp.Column) and not node.table and not is_bare_call(node):
-            matches = [i for i, (_, n) in enumerate(items) if n.lower() == node.name.lower()]
-            if len({items[i][0].sql for i in matches}) > 1:
-                raise mysql_error(1052, node.name, "order clause")
-            position = matches[0] if matches else None
-        if position is None:
-            e = translator.expr(node, scope)
-            if e.is_literal or isinstance(node.unnest(), exp.Boolean | exp.Null):
-                continue
-            same = [i for i, (x, _) in enumerate(items) if x.sql == e.sql]
-            position = same[0] if same else None
-        else:
-            e = items[position][0]
-        if e.is_literal:
+            position = _find_name(node.name, items)
+        e = binder.bind(node, scope) if position is None else items[position][0]
+        if e.is_literal or isinstance(node.unnest(), exp.Boolean | exp.Null):
             continue
-        key = sort_key(e)
-        bound.append(make_order_term(get_bound(e), descends=bool(ordered.args.get("desc"))))
-        if hidden is not None:
-            if position is None:
-                key = _distinct_key(translator, node, scope, items, len(terms) + 1) or add_hidden_key(key, hidden)
-                terms.append(f"{key} {'DESC NULLS LAST' if ordered.args.get('desc') else 'ASC NULLS FIRST'}")
-                continue
-            inner = TypedSql(f"distinct_rows.c{position + 1}", e.type, collated=e.collated)
-            key = str(position + 1) if key == e.sql else sort_key(inner)
-        elif position is not None and key == e.sql:
-            key = str(position + 1)
-        terms.append(f"{key} {'DESC NULLS LAST' if ordered.args.get('desc') else 'ASC NULLS FIRST'}")
-    return Order(tuple(bound), tuple(terms))
+        position, from_items = _find_value(e, items) if position is None else position, None
+        if is_distinct and position is None and not any(_only_converts(item, e) for item, _ in items):
+            from_items = _try_bind_from_items(binder, node, scope, items, len(keys) + 1)
+        keys.append(SortKey(e, bool(ordered.args.get("desc")), position, from_items))
+    return keys
 
 
-def try_sort_before_projection(
-    item_sqls: list[str], expressions: list[TypedSql], rest: str, terms: list[str], relations: list[Relation]
-) -> str | None:
-    """Return SQL that sorts a single table's rows before it computes the select items.
+def make_order_terms(keys: Sequence[SortKey]) -> tuple[tree.OrderTerm, ...]:
+    return tuple(make_order_term(get_row_form(key.value), descends=key.descends) for key in keys)
 
-    Return None if an item would lose that order (a subquery, a window), or if a sort key is a computed item.
+
+def _find_name(name: str, items: _Items) -> int | None:
+    matches = [position for position, (_, other) in enumerate(items) if other.lower() == name.lower()]
+    if not all(is_same_value(items[matches[0]][0], items[position][0]) for position in matches[1:]):
+        raise mysql_error(1052, name, "order clause")
+    return matches[0] if matches else None
+
+
+def _find_value(e: BoundExpr, items: _Items) -> int | None:
+    return next((position for position, (item, _) in enumerate(items) if is_same_value(item, e)), None)
+
+
+def _only_converts(item: BoundExpr, key: BoundExpr) -> bool:
+    """Return True if `item` converts `key` to a type that it already has, as FLOOR() does with an integer.
+
+    MySQL refuses to sort DISTINCT rows by such a key, but earlier releases accepted it.
     """
-    if len(relations) != 1 or relations[0].table is None or any("SELECT " in t or " OVER " in t for t in item_sqls):
-        return None
-    keys = []
-    for term in terms:
-        position, _, direction = term.partition(" ")
-        if position.isdigit() and expressions[int(position) - 1].origin is None:
-            return None
-        keys.append(f"{expressions[int(position) - 1].sql} {direction}" if position.isdigit() else term)
-    return f"SELECT {', '.join(item_sqls)} FROM (SELECT *{rest} ORDER BY {', '.join(keys)}) AS {relations[0].sql_alias}"
+    rounds = key.type.integral and item.operation in ("floor", "ceiling", "round", "truncate")
+    converts = item.operation in ("cast", "convert", "date", "time", "timestamp", "any_value")
+    keeps_value = rounds or converts or (item.operation == "abs" and key.type.kind == "uint")
+    return keeps_value and item.type.kind == key.type.kind and is_same_value(item.args[0], key)
 
 
-def _distinct_key(
-    translator: ScalarTranslator, node: exp.Expression, scope: Scope, items: list[tuple[TypedSql, str]], number: int
-) -> str:
-    """Return a sort key over the select items of a DISTINCT query, or '' if it needs other columns or a subquery.
+def _try_bind_from_items(
+    binder: Binder, node: exp.Expression, scope: Scope, items: _Items, number: int
+) -> tuple[BoundExpr, list[RelationColumn]] | None:
+    """Return `SortKey.from_items`, or None if the key needs other columns or a subquery.
 
     Raises:
         MySQLError: 3065 if it needs other columns and ONLY_FULL_GROUP_BY is set.
     """
     if node.find(exp.Query):
-        return ""
-    names = {name.lower() for _, name in items}
-    columns = [
-        RelationColumn(label, f"distinct_rows.c{i}", e.type, collated=e.collated)
-        for i, (e, name) in enumerate(items, 1)
-        for label in (name, f"#{i}")
-    ]
+        return None
+    plan_ctx, columns = binder.context.plan_ctx, [RelationColumn(f"#{at}", e.type) for at, (e, _) in enumerate(items)]
+    names = [name.lower() for _, name in items]
 
-    def selected(part: exp.Expression) -> exp.Expression:
+    def refer_to_item(part: exp.Expression) -> exp.Expression:
         if not isinstance(part, exp.Column) or is_bare_call(part):
             return part
-        if not part.table and part.name.lower() in names and scope.find(part.name, "", "") is None:
-            return part  # inside an expression, a column takes precedence over an alias
-        text = translator.expr(part, scope).sql
-        position = next((i for i, (e, _) in enumerate(items, 1) if e.sql == text), 0)
-        return exp.column(exp.to_identifier(f"#{position}", quoted=True))
+        # Inside an expression, a column takes precedence over an alias.
+        is_alias = not part.table and part.name.lower() in names and scope.find(part.name, "", "") is None
+        position = _find_name(part.name, items) if is_alias else _find_value(binder.bind(part, scope), items)
+        return exp.column("#" if position is None else columns[position].name, quoted=True)
 
-    output_scope = Scope(
-        database=translator.builder.plan_ctx.database, relations=[Relation("", "", "distinct_rows", columns)]
-    )
+    relation = plan_ctx.track_temporary(Relation("", "", columns, source=tree.Source("")))
     try:
-        return sort_key(translator.expr(node.transform(selected), output_scope))
+        e = binder.bind(node.transform(refer_to_item), Scope(database=plan_ctx.database, relations=[relation]))
     except MySQLError as error:
         if error.errno not in (1054, 1111):
             raise
-        if only_full_group_by(translator.builder.plan_ctx) and call_name(node) != "any_value":
+        if only_full_group_by(plan_ctx) and call_name(node) != "any_value":
             raise mysql_error(3065, number, node.sql(dialect="mysql")) from None
-        return ""
+        return None
+    return e, columns
 
 
-def add_hidden_key(key: str, hidden: list[str]) -> str:
-    """Add `key` as a hidden select item of a DISTINCT query, and return its name."""
-    hidden.append(f"{key} AS o{len(hidden) + 1}")
-    return f"distinct_rows.o{len(hidden)}"
+def bind_count(clause: exp.Expression | None) -> tree.Expr | None:
+    """Return the number of a LIMIT or OFFSET clause. `bind_limit` reports an invalid one."""
+    value = None if clause is None else clause.args.get("expression")
+    if not isinstance(value, exp.Literal) or not str(value.this).isdecimal():
+        return None
+    if (index := value.meta.get("param")) is None:
+        return tree.Constant(types.INT, value=limit_value(value.this))
+    return tree.Parameter(types.INT, index=index)
+
+
+def bind_limit(context: BindContext, clause: exp.Expression | None) -> tree.Expr | None:
+    """Check a LIMIT or OFFSET clause and return its number. Raises 1064."""
+    if clause is None:
+        return None
+    value = clause.args.get("expression")
+    if isinstance(clause, exp.Fetch) or clause.args.get("expressions"):
+        raise mysql_error(1064, "LIMIT", 1)
+    if not isinstance(value, exp.Literal) or value.is_string or not str(value.this).isdecimal():
+        raise mysql_error(1064, "" if value is None else value.sql(dialect="mysql"), 1)
+    if context.pinning:
+        context.pin_literals(value)
+        return tree.Constant(types.INT, value=limit_value(value.this))
+    return bind_count(clause)
+
+
+def apply_order_and_limit(
+    queries: QueryBinder, query: BoundQuery, node: exp.Expression, parent: Scope | None
+) -> BoundQuery:
+    """Apply the ORDER BY and LIMIT of `node`, if it has any, to the result of `query`."""
+    context, order, limits = queries.context, node.args.get("order"), node.meta.get(COUNTED_LIMITS, node.args)
+    limit, offset = bind_limit(context, node.args.get("limit")), bind_limit(context, node.args.get("offset"))
+    if not (order or limit or offset or COUNTED_LIMITS in node.meta):
+        return query
+    table = make_derived_table(query, "", [column.name for column in query.columns])
+    relation = context.plan_ctx.track_temporary(table.relation)
+    scope = Scope(parent=parent, database=queries.database, relations=[relation], clause="order clause")
+    items = [(bind_column(context, c), c.name) for c in table.columns]
+    for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
+        if column.table and column.find_ancestor(exp.Query) is node and parent is None:
+            raise mysql_error(1250, column.table, "global ORDER clause")
+    keys = [] if order is None else bind_order(queries.binder, order, scope, items)
+    row_form = Select(
+        sources=relation.source,
+        input_order=(order_by_row_number(relation.source),),
+        items=tuple(get_row_form(e) for e, _ in items),
+        order=make_order_terms(keys),
+        offset=bind_count(limits.get("offset")),
+        limit=bind_count(limits.get("limit")),
+        counts_all_rows=COUNTED_LIMITS in node.meta,
+    )
+    result = SortedQuery(query.columns, row_form, table, keys, limit=limit, offset=offset)
+    result.keeps_order, result.is_derived = queries.keeps_order(node), node is queries.derived
+    result.has_sort_keys = result.is_derived and bool(keys)
+    return result
+
+
+def order_by_row_number(source: tree.Source) -> tree.OrderTerm:
+    number = tree.ColumnRef(types.INT, source=source, position=tree.ROW_NUMBER)
+    return tree.OrderTerm(number, number)

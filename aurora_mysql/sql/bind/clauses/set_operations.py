@@ -1,192 +1,118 @@
-"""Translate UNION, EXCEPT and INTERSECT."""
+"""Binds UNION, EXCEPT, INTERSECT and VALUES."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
-from itertools import groupby
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.text_format import format_fitted
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.operations.conversions import convert, make_equality_key, to_double
-from aurora_mysql.sql.bind.operations.nodes import NoRowFormError, python
-from aurora_mysql.sql.bind.output import OutputColumn, Query, cast_columns, needs_padding, unify_columns
-from aurora_mysql.sql.bind.protocols import QueryTranslator
+from aurora_mysql.sql.bind.clauses.order import apply_order_and_limit, order_by_row_number
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.metadata.columns import set_origin
+from aurora_mysql.sql.bind.output import bind_item, describe_item, unify_columns
+from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
+from aurora_mysql.sql.bind.row_forms.conversions import convert, make_equality_key, to_double
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, python
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.queries import (
+    BoundQuery,
+    BoundSelect,
+    BoundSetOperation,
+    BoundValues,
+    ConvertedQuery,
+    DerivedUnion,
+    OutputColumn,
+)
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Select, SetOperation
-from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.order_terms import combine_as_bytes
-from aurora_mysql.sql.lower.duckdb.scope import Scope
-from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 
-#: A UNION with more branches than this is written in a form that DuckDB handles faster.
-_BRANCH_THRESHOLD = 64
+#: The UNION of a derived table keeps the order of at most this many branches.
+_MAX_ORDERED_BRANCHES = 64
 
 
-class SetOperations:
-    """Translates the set operations of one statement."""
-
-    def __init__(self, selects: QueryTranslator) -> None:
-        self._selects, self._builder = selects, selects.builder
-        self._unify = partial(unify_columns, selects.builder.plan_ctx)
-        #: DuckDB must return the rows in the order of the branches.
-        self._keeps_order = False
-
-    def translate(self, node: exp.SetOperation, parent: Scope | None) -> Query:
-        self._builder.has_set_operation = True
-        # Long UNIONs come as deep left-leaning trees: the left spine is walked without recursion.
-        spine = [node]
-        while True:
-            left = unwrap(spine[-1].this)
-            if not isinstance(left, exp.SetOperation) or left is not spine[-1].this or left.args.get("with_"):
-                break
-            spine.append(left)
-        if self._selects.exports_order(node) and _is_short_plain_union(spine):
-            return self._translate_derived(spine[::-1], parent)
-        self._keeps_order = self._selects.keeps_order(node)
-        if self._keeps_order:
-            self._selects.ordered.update(id(unwrap(side)) for level in spine for side in (level.this, level.expression))
-        query = self._selects.query(spine[-1].this, parent)
-        sides = [(level, self._selects.query(level.expression, parent)) for level in reversed(spine)]
-        branches = [query, *(q for _, q in sides)]
-        if any(len(q.columns) != len(query.columns) for q in branches):
-            raise mysql_error(1222)
-        # Cast each branch directly to the common type. Casting pair by pair would lose digits.
-        columns = [self._unify(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(query.columns)]
-        if _is_uniform_union(spine):
-            bound = _bind(node, branches, columns)
-            union = self._flat_union(node, [self._cast(q, columns) for q in branches], columns)
-            union.bound = bound
-            return self._selects.apply_order_and_limit(union, node, parent)
-        query = self._cast(query, columns)
-        for level, side in sides:
-            combined = self._combine(level, query, side)
-            combined.bound = _bind(level, [query, side], combined.columns)
-            query = self._selects.apply_order_and_limit(combined, level, parent)
-        return query
-
-    def _translate_derived(self, levels: list[exp.SetOperation], parent: Scope | None) -> Query:
-        """Translate the UNION of a derived table. Each row gets a hidden sort key, which lets filters pass."""
-        nodes = [levels[0].this, *(level.expression for level in levels)]
-        branches = [self._selects.ordered_query(node, parent) for node in nodes]
-        if any(len(q.columns) != len(branches[0].columns) for q in branches):
-            raise mysql_error(1222)
-        columns = [self._unify(c.name, [q.columns[i] for q in branches]) for i, c in enumerate(branches[0].columns)]
-        parts = []
-        for number, branch in enumerate(branches):
-            alias = self._builder.alias("u")
-            key = combine_as_bytes([f"{alias}.{term}" for term in branch.order], number)
-            parts.append(f"({cast_columns(branch, columns, alias, f'{key} AS sort_key1')})")
-        bound = [bind_cast(branch, columns) for branch in branches]
-        # DISTINCT also applies to the branches before it.
-        count = max((at + 2 for at, level in enumerate(levels) if level.args.get("distinct")), default=0)
-        if count:
-            alias = self._builder.alias("u")
-            keys = ", ".join(group_key(_as_typed_sql(f"{alias}.c{i}", c)) for i, c in enumerate(columns, 1))
-            rows = " UNION ALL ".join(parts[:count])
-            parts[:count] = [f"(SELECT DISTINCT ON ({keys}) * FROM ({rows}) AS {alias} ORDER BY {alias}.sort_key1)"]
-            row = CurrentRow("", len(columns))
-            bound[:count] = [SetOperation("union", True, tuple(bound[:count]), row, make_row_keys(row, columns))]
-        whole = SetOperation("union", False, tuple(bound), CurrentRow("", len(columns)), ()) if bound[1:] else bound[0]
-        return Query(" UNION ALL ".join(parts), columns, order=["sort_key1"], bound=whole)
-
-    def _cast(self, query: Query, columns: list[OutputColumn]) -> Query:
-        sql = cast_columns(query, columns, self._builder.alias("u"))
-        return Query(
-            sql, columns, query.has_level, query.row if sql == query.sql else None, bound=bind_cast(query, columns)
-        )
-
-    def _flat_union(self, node: exp.SetOperation, queries: list[Query], columns: list[OutputColumn]) -> Query:
-        """Write a long UNION [ALL] as a flat list: DuckDB takes linear time for that, quadratic for a tree."""
-        last = queries.pop()
-        queries = [
-            q for _, run in groupby(queries, lambda q: q.row is not None) for q in self._merge_single_rows(list(run))
-        ]
-        distinct = bool(node.args.get("distinct"))
-        if distinct and len(queries) == 1:
-            return self._combine(node, queries[0], last)
-        if distinct:
-            union_sql = " UNION ALL ".join([f"({q.sql})" for q in queries])
-            return self._combine(node, Query(union_sql, columns), last)
-        queries.append(last)
-        if len(queries) <= _BRANCH_THRESHOLD:
-            return Query(" UNION ALL ".join([f"({q.sql})" for q in queries]), columns, last.has_level)
-        # To keep the branch order, DuckDB makes each branch wait for all earlier ones. Sorting is faster.
-        numbered = [f"(SELECT {number} AS part, * FROM ({q.sql}) AS q)" for number, q in enumerate(queries)]
-        alias = self._builder.alias("u")
-        sql = f"SELECT * EXCLUDE (part) FROM ({' UNION ALL '.join(numbered)}) AS {alias} ORDER BY {alias}.part"
-        return Query(sql, columns, last.has_level)
-
-    def _merge_single_rows(self, queries: list[Query]) -> list[Query]:
-        """Merge a long run of single-row queries into one VALUES list."""
-        if len(queries) <= _BRANCH_THRESHOLD or queries[0].row is None:
-            return queries
-        alias, columns = self._builder.alias("u"), queries[0].columns
-        names = ", ".join([f"c{number}" for number in range(1, len(columns) + 1)])
-        rows = ", ".join([f"({', '.join(q.row or ())})" for q in queries])
-        return [Query(f"SELECT {names} FROM (VALUES {rows}) AS {alias}({names})", columns)]
-
-    def _combine(self, node: exp.SetOperation, left: Query, right: Query) -> Query:
-        if len(left.columns) != len(right.columns):
-            raise mysql_error(1222)
-        columns = [self._unify(a.name, [a, c]) for a, c in zip(left.columns, right.columns, strict=True)]
-        keyword = {exp.Union: "UNION", exp.Except: "EXCEPT", exp.Intersect: "INTERSECT"}[type(node)]
-        is_all = not node.args.get("distinct")
-        sides = [cast_columns(q, columns, self._builder.alias("u")) for q in (left, right)]
-        keyed = any(needs_group_key(_as_typed_sql("", c)) for c in columns)
-        is_native = not (keyed or self._keeps_order) and (keyword == "UNION" or not any(c.collated for c in columns))
-        if is_native or (keyword == "UNION" and is_all):
-            sql = f"({sides[0]}) {keyword}{' ALL' if is_all else ''} ({sides[1]})"
-            return Query(sql, columns)
-        first, second = self._builder.alias("u"), self._builder.alias("u")
-        keys, others = (
-            [group_key(_as_typed_sql(f"{a}.c{i}", c)) for i, c in enumerate(columns, 1)] for a in (first, second)
-        )
-        if is_all:
-            return self._match_duplicates(keyword, columns, sides, (first, second), (keys, others))
-        rows, condition = f"({sides[0]}) UNION ALL ({sides[1]})", ""
-        if keyword != "UNION":
-            same = " AND ".join(f"{a} IS NOT DISTINCT FROM {c}" for a, c in zip(keys, others, strict=True))
-            exists = f"EXISTS (SELECT 1 FROM ({sides[1]}) AS {second} WHERE {same})"
-            rows, condition = sides[0], f" WHERE {'NOT ' if keyword == 'EXCEPT' else ''}{exists}"
-        start = f"SELECT DISTINCT ON ({', '.join(keys)})"
-        if not self._keeps_order:
-            return Query(f"{start} * FROM ({rows}) AS {first}{condition}", columns)
-        numbered = f"SELECT *, row_number() OVER () AS nth FROM ({rows})"
-        return Query(f"{start} * EXCLUDE (nth) FROM ({numbered}) AS {first}{condition} ORDER BY {first}.nth", columns)
-
-    def _match_duplicates(
-        self,
-        keyword: str,
-        columns: list[OutputColumn],
-        sides: list[str],
-        aliases: tuple[str, str],
-        keys: tuple[list[str], list[str]],
-    ) -> Query:
-        """Translate EXCEPT ALL or INTERSECT ALL with comparison `keys`, pairing the nth duplicates of both sides."""
-        numbered = [
-            f"SELECT *, ROW({', '.join(key)}) AS same, "
-            f"row_number() OVER (PARTITION BY {', '.join(key)} ORDER BY place) AS nth "
-            f"FROM (SELECT *, row_number() OVER () AS place FROM ({side})) AS {alias}"
-            for side, alias, key in zip(sides, aliases, keys, strict=True)
-        ]
-        one, other = self._builder.alias("u"), self._builder.alias("u")
-        names = ", ".join(f"{one}.c{i}" for i in range(1, len(columns) + 1))
-        sql = (
-            f"SELECT {names} FROM ({numbered[0]}) AS {one} WHERE {'NOT ' if keyword == 'EXCEPT' else ''}EXISTS "
-            f"(SELECT 1 FROM ({numbered[1]}) AS {other} "
-            f"WHERE {one}.same IS NOT DISTINCT FROM {other}.same AND {one}.nth = {other}.nth) ORDER BY {one}.place"
-        )
-        return Query(sql, columns)
+def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Scope | None) -> BoundQuery:
+    context, keeps_order = queries.context, queries.keeps_order(node)
+    context.has_set_operation = True
+    # Long UNIONs come as deep left-leaning trees: the left spine is walked without recursion.
+    spine = [node]
+    while isinstance(left := spine[-1].this, exp.SetOperation) and not left.args.get("with_"):
+        spine.append(left)
+    levels = spine[::-1]
+    nodes = [left, *(level.expression for level in levels)]
+    if queries.exports_order(node) and _is_short_plain_union(spine):
+        return _unite_derived(context, levels, [queries.ordered_query(one, parent) for one in nodes])
+    if keeps_order:
+        queries.ordered.update(id(unwrap(one)) for one in (*nodes, *spine))
+    branches = [queries.query(one, parent) for one in nodes]
+    if _is_uniform_union(spine):
+        return apply_order_and_limit(queries, _combine(context, node, branches, keeps_order=keeps_order), node, parent)
+    # Cast the first branch directly to the common type. Casting pair by pair would lose digits.
+    columns = _unify_branches(context, branches)
+    query: BoundQuery = ConvertedQuery(columns, convert_branch(branches[0], columns), branches[0])
+    for level, side in zip(levels, branches[1:], strict=True):
+        combined = _combine(context, level, [query, side], keeps_order=keeps_order)
+        query = apply_order_and_limit(queries, combined, level, parent)
+    return query
 
 
-def bind_cast(query: Query, columns: Sequence[OutputColumn]) -> tree.Query:
-    """Return the bound tree of a branch whose values have the types of `columns`."""
-    source = DerivedSource("", query.bound, len(columns))
+def _unify_branches(context: BindContext, branches: Sequence[BoundQuery]) -> list[OutputColumn]:
+    first = branches[0].columns
+    if any(len(branch.columns) != len(first) for branch in branches):
+        raise mysql_error(1222)
+    return [unify_columns(context.plan_ctx, c.name, [q.columns[at] for q in branches]) for at, c in enumerate(first)]
+
+
+def _combine(
+    context: BindContext, node: exp.SetOperation, branches: list[BoundQuery], *, keeps_order: bool
+) -> BoundQuery:
+    columns, is_distinct = _unify_branches(context, branches), bool(node.args.get("distinct"))
+    row, converted = CurrentRow("", len(columns)), tuple(convert_branch(branch, columns) for branch in branches)
+    row_form = SetOperation(node.key, is_distinct, converted, row, make_row_keys(row, columns))
+    return BoundSetOperation(columns, row_form, node.key, is_distinct, branches, keeps_order=keeps_order)
+
+
+def _unite_derived(context: BindContext, levels: list[exp.SetOperation], branches: list[BoundQuery]) -> BoundQuery:
+    columns = _unify_branches(context, branches)
+    parts = [convert_branch(branch, columns) for branch in branches]
+    # DISTINCT also applies to the branches before it.
+    if count := max((at + 2 for at, level in enumerate(levels) if level.args.get("distinct")), default=0):
+        row = CurrentRow("", len(columns))
+        parts[:count] = [SetOperation("union", True, tuple(parts[:count]), row, make_row_keys(row, columns))]
+    row_form = SetOperation("union", False, tuple(parts), CurrentRow("", len(columns)), ()) if parts[1:] else parts[0]
+    return DerivedUnion(columns, row_form, branches, count, has_sort_keys=True)
+
+
+def bind_values(queries: QueryBinder, node: exp.Values, parent: Scope | None) -> BoundQuery:
+    scope = Scope(parent=parent, database=queries.database)
+    rows = [_bind_row(queries.binder, row, scope) for row in node.expressions]
+    if any(len(row.columns) != len(rows[0].columns) for row in rows):
+        raise mysql_error(1136, 2)
+    columns = _unify_branches(queries.context, rows)
+    converted = tuple(convert_branch(row, columns) for row in rows)
+    row_form = SetOperation("union", False, converted, CurrentRow("", len(columns)), ())
+    return apply_order_and_limit(queries, BoundValues(columns, row_form, rows), node, parent)
+
+
+def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect:
+    cells = row_items(node)
+    if cells and len(cells) == 1 and row_items(cells[0]) is not None:
+        cells = row_items(cells[0])
+    if cells is None:
+        raise mysql_error(1064, "VALUES", 1)
+    items = [binder.bind(cell, scope) for cell in cells]
+    columns = [describe_item(f"column_{position}", e) for position, e in enumerate(items)]
+    for e, column in zip(items, columns, strict=True):
+        set_origin(column, e, None, is_materialized=True)
+    row_form = Select(items=tuple(map(bind_item, items, columns)))
+    return BoundSelect(columns, row_form, reads=row_form, items=items)
+
+
+def convert_branch(query: BoundQuery, columns: Sequence[OutputColumn]) -> tree.Query:
+    """Return the row form of a branch whose values have the types of `columns`."""
+    source = DerivedSource("", query.row_form, len(columns))
     values = [tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(query.columns)]
     try:
         items = tuple(map(_convert_value, values, query.columns, columns))
@@ -195,9 +121,8 @@ def bind_cast(query: Query, columns: Sequence[OutputColumn]) -> tree.Query:
     if any(column.numeric_width and value.type.kind == "double" for value, column in zip(values, columns, strict=True)):
         return UNSUPPORTED_QUERY
     if all(item is value for item, value in zip(items, values, strict=True)):
-        return query.bound
-    number = tree.ColumnRef(types.INT, source=source, position=tree.ROW_NUMBER)
-    return Select(sources=source, input_order=(tree.OrderTerm(number, number),), items=items)
+        return query.row_form
+    return Select(sources=source, input_order=(order_by_row_number(source),), items=items)
 
 
 def _convert_value(value: tree.Expr, column: OutputColumn, target: OutputColumn) -> tree.Expr:
@@ -205,7 +130,7 @@ def _convert_value(value: tree.Expr, column: OutputColumn, target: OutputColumn)
     if target.float_chars and value.type.kind == "float":
         return tree.PythonCall(target.type, (to_double(value),), function=python(format_fitted, target.float_chars))
     value = convert(value, target.type)
-    if needs_padding(column, target):
+    if column.needs_padding(target):
         return tree.PythonCall(target.type, (value,), function=python(bytes.ljust, target.padded_bytes, b"\0"))
     return value
 
@@ -214,21 +139,8 @@ def make_row_keys(row: CurrentRow, columns: Sequence[OutputColumn]) -> tuple[tre
     return tuple(make_equality_key(tree.ColumnRef(c.type, source=row, position=at)) for at, c in enumerate(columns))
 
 
-def bind_union_all(rows: Sequence[Select], columns: Sequence[OutputColumn]) -> tree.Query:
-    """Return the bound tree of VALUES."""
-    queries = [Query("", [OutputColumn("", item.type) for item in row.items], bound=row) for row in rows]
-    return SetOperation(
-        "union", False, tuple(bind_cast(one, columns) for one in queries), CurrentRow("", len(columns)), ()
-    )
-
-
-def _bind(node: exp.SetOperation, branches: Sequence[Query], columns: Sequence[OutputColumn]) -> tree.Query:
-    row, bound = CurrentRow("", len(columns)), tuple(bind_cast(branch, columns) for branch in branches)
-    return SetOperation(node.key, bool(node.args.get("distinct")), bound, row, make_row_keys(row, columns))
-
-
 def _is_short_plain_union(spine: list[exp.SetOperation]) -> bool:
-    return len(spine) < _BRANCH_THRESHOLD and all(
+    return len(spine) < _MAX_ORDERED_BRANCHES and all(
         isinstance(node, exp.Union) and not any(map(node.args.get, ("order", "limit", "offset"))) for node in spine
     )
 
@@ -240,7 +152,3 @@ def _is_uniform_union(spine: list[exp.SetOperation]) -> bool:
         and (node is spine[0] or not any(node.args.get(key) for key in ("order", "limit", "offset")))
         for node in spine
     )  # fmt: skip
-
-
-def _as_typed_sql(sql: str, column: OutputColumn) -> TypedSql:
-    return TypedSql(sql, column.type, collated=column.collated)

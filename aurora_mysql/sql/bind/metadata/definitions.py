@@ -1,4 +1,4 @@
-"""Turn the term of a computed column into its definition on the wire and into the type of a stored column."""
+"""Turns a trimmed select item into its definition on the wire and into the type of a stored column."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from aurora_mysql.sql.bind.metadata.lengths import (
     Lengths,
     get_bytes_per_char,
 )
-from aurora_mysql.sql.bind.metadata.terms import Term
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import (
     BINARY,
@@ -41,112 +41,112 @@ _UNBOUNDED_WIRE_CHARS = 1 << 24
 _MAX_LENGTH = 0xFFFFFFFF
 
 
-def _find_sources(term: Term) -> list[ColumnType] | None:
-    """Return the declared types of the columns whose values `term` returns, or None if it may return anything else."""
-    if term.type.kind == "null":
+def _find_sources(e: BoundExpr) -> list[ColumnType] | None:
+    """Return the declared types of the columns whose values `e` returns, or None if it may return anything else."""
+    if e.type.kind == "null":
         return []
-    if term.operation == "derived" or (term.operation not in CHOICES and term.operation not in PASS_FIRST):
-        return [term.type.declared] if term.type.declared is not None else None
+    if e.operation == "derived" or (e.operation not in CHOICES and e.operation not in PASS_FIRST):
+        return [e.type.declared] if e.type.declared is not None else None
     sources: list[ColumnType] = []
-    for operand in term.operands if term.operation in CHOICES else term.operands[:1]:
+    for operand in e.args if e.operation in CHOICES else e.args[:1]:
         if (found := _find_sources(operand)) is None:
             return None
         sources += found
     return sources
 
 
-def _choose_base_type(term: Term, t: SqlType) -> ColumnType:
-    """Return the type of `term` apart from its length. A choice between integer columns has the widest one's type."""
-    sources = _find_sources(term) if t.kind in ("int", "uint") and term.operation != "derived" else None
+def _choose_base_type(e: BoundExpr, t: SqlType) -> ColumnType:
+    """Return the type of `e` apart from its length. A choice between integer columns has the widest one's type."""
+    sources = _find_sources(e) if t.kind in ("int", "uint") and e.operation != "derived" else None
     is_unsigned = t.kind == "uint"
     if not sources or not all(s.name in _INTEGER_TYPES and s.unsigned == is_unsigned for s in sources):
         return types.result_type(t)
     if t.declared is not None and t.declared.zerofill:
         return t.declared
     name = max((s.name for s in sources), key=_INTEGER_TYPES.index)
-    if term.operation in ("first_value", "last_value", "nth_value"):
+    if e.operation in ("first_value", "last_value", "nth_value"):
         name = "bigint" if name in ("int", "bigint") else "int"
     return ColumnType(name, unsigned=is_unsigned)
 
 
-def define_column(name: str, term: Term, t: SqlType, lengths: Lengths) -> ResultColumn:
-    """Return the wire definition of a column of type `t` that `term` computes."""
-    column = from_type(name, _choose_base_type(term, t))
+def define_column(name: str, e: BoundExpr, t: SqlType, lengths: Lengths) -> ResultColumn:
+    """Return the wire definition of a column of type `t` that `e` computes."""
+    column = from_type(name, _choose_base_type(e, t))
     if column.type_code in (_BLOB, _VAR_STRING, _STRING) and t.kind != "null":
-        _set_string_length(column, term, t, lengths)
+        _set_string_length(column, e, t, lengths)
     elif t.kind == "json":
-        if term.operation != "union":
+        if e.operation != "union":
             column.collation_id, column.length_bytes, column.decimals = UTF8_COLLATION_ID, _MAX_LENGTH - 3, NOT_FIXED
             column.flags &= ~BLOB
     elif t.temporal:
-        if term.operation in ("min", "max", "case", "coalesce", "ifnull", "greatest", "least"):
+        if e.operation in ("min", "max", "case", "coalesce", "ifnull", "greatest", "least"):
             column.collation_id, column.length_bytes = UTF8_COLLATION_ID, 4 * column.length_bytes
             column.flags &= ~BINARY
     elif t.numeric and t.kind != "bit" and not column.flags & ZEROFILL:
-        column.length_bytes = lengths.chars(term)
-        if term.operation in ("row_number", "rank", "dense_rank", "ntile"):
+        column.length_bytes = lengths.chars(e)
+        if e.operation in ("row_number", "rank", "dense_rank", "ntile"):
             column.flags |= UNSIGNED
     return column
 
 
-def _set_string_length(column: ResultColumn, term: Term, t: SqlType, lengths: Lengths) -> None:
-    chars, width = lengths.chars(term), 4 if t.kind == "string" else 1
+def _set_string_length(column: ResultColumn, e: BoundExpr, t: SqlType, lengths: Lengths) -> None:
+    chars, width = lengths.chars(e), 4 if t.kind == "string" else 1
     size_bytes = chars * get_bytes_per_char(t)
-    column.decimals = 0 if term.operation == "literal" and t.kind == "binary" else NOT_FIXED
+    column.decimals = 0 if e.operation == "literal" and t.kind == "binary" else NOT_FIXED
     if column.decimals == 0:
         column.flags |= UNSIGNED
-    if term.operation != "union":
+    if e.operation != "union":
         column.flags &= ~BLOB
-    if term.operation.startswith("json"):
+    if e.operation.startswith("json"):
         column.flags |= BINARY
-    if term.operation == "group_concat" and chars > _MAX_VARCHAR_CHARS:
+    if e.operation == "group_concat" and chars > _MAX_VARCHAR_CHARS:
         column.type_code, column.length_bytes = _LONG_BLOB, min(size_bytes * width, _MAX_LENGTH)
     elif size_bytes > TEXT_BYTES["text"] or column.type_code == _BLOB:
-        if term.operation in CHOICES or term.operation in PASS_FIRST or t.declared is not None:
+        if e.operation in CHOICES or e.operation in PASS_FIRST or t.declared is not None:
             column.type_code = _BLOB
         else:
             column.type_code = _MEDIUM_BLOB if size_bytes <= TEXT_BYTES["mediumtext"] else _LONG_BLOB
-            if not term.operation.startswith("json"):
+            if not e.operation.startswith("json"):
                 size_bytes = min(chars, _UNBOUNDED_WIRE_CHARS) * get_bytes_per_char(t)
         column.length_bytes = min(size_bytes * width, _MAX_LENGTH)
     else:
         column.length_bytes = chars * width
-        if term.operation in DATE_ARITHMETIC:
+        if e.operation in DATE_ARITHMETIC:
             column.type_code = _STRING
         elif not column.flags & (ENUM | SET) and t.declared is None:
-            sources = _find_sources(term)
+            sources = _find_sources(e)
             is_fixed = sources and all(source.name in ("char", "binary") for source in sources)
             column.type_code = _STRING if is_fixed else _VAR_STRING
 
 
 @dataclass(frozen=True, slots=True)
-class TermSizer:
-    """The `ColumnSizer` of a column of type `type` that `term` computes."""
+class ItemSizer:
+    """The `ColumnSizer` of a column of type `type` that `e` computes."""
 
-    term: Term
+    e: BoundExpr
     type: SqlType
     param_indexes: frozenset[int]
 
     def resize(self, column: ResultColumn, values: Sequence[Value]) -> ResultColumn:
-        sized = define_column("", self.term, self.type, Lengths(values))
+        sized = define_column("", self.e, self.type, Lengths(values))
         if (sized.type_code, sized.length_bytes) == (column.type_code, column.length_bytes):
             return column
         return replace(column, type_code=sized.type_code, length_bytes=sized.length_bytes)
 
 
-def choose_column_type(term: Term | None, t: SqlType, chars: int) -> ColumnType:
+def choose_column_type(e: BoundExpr | None, t: SqlType, chars: int) -> ColumnType:
     """Return the type of a table or view column for values of type `t` that have at most `chars` characters."""
     if t.kind == "null":
         return ColumnType("binary", 0)
     if t.declared is not None:
         return t.declared
-    result = types.result_type(t) if term is None else _choose_base_type(term, t)
-    is_extreme = term is not None and term.operation in ("min", "max")
+    result = types.result_type(t) if e is None else _choose_base_type(e, t)
+    is_extreme = e is not None and e.operation in ("min", "max")
     if result.name in _INTEGER_TYPES and not is_extreme and (chars <= _MAX_INT_CHARS or t.precision == 1):
         return replace(result, name="int")
-    if t.kind == "decimal" and term is not None:
+    if t.kind == "decimal" and e is not None:
         # More digits would need the slow representation of wide decimals.
-        precision = Lengths().precision(term)
+        precision = Lengths().precision(e)
         return replace(result, length=precision, scale=t.decimals) if precision <= types.MAX_DIGITS else result
     if t.kind not in ("string", "binary"):
         return result

@@ -1,4 +1,4 @@
-"""Derive the maximum length and the precision of a term by MySQL's rules."""
+"""Derives the maximum length and the precision of a trimmed select item (see `items`) by MySQL's rules."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
-from aurora_mysql.sql.bind.metadata.terms import Term
-from aurora_mysql.sql.lower.duckdb.scope import UNBOUNDED_CHARS
+from aurora_mysql.sql.bind.metadata.items import MeasuredValue
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.typed import MISSING
+from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 
 #: Operations that return one of their operands, or only the first.
 CHOICES = frozenset(("case", "coalesce", "ifnull", "greatest", "least", "union"))
@@ -72,9 +75,9 @@ def get_bytes_per_char(t: SqlType) -> int:
     return 4 if charset is None else charset.max_bytes
 
 
-def measure_chars(term: Term) -> int:
-    """Return the maximum length of `term` with the literals that it was planned with."""
-    return Lengths().chars(term)
+def measure_chars(e: BoundExpr) -> int:
+    """Return the maximum length of `e` with the literals that it was planned with."""
+    return Lengths().chars(e)
 
 
 class Lengths:
@@ -85,73 +88,75 @@ class Lengths:
         #: The indexes of the literals that the results so far depend on.
         self.used_params: set[int] = set()
         #: A derived table's column may be used many times, at each of many levels.
-        self._derived: dict[tuple[int, bool], int] = {}
+        self._derived: dict[tuple[BoundExpr, bool], int] = {}
 
-    def chars(self, term: Term) -> int:
+    def chars(self, e: BoundExpr) -> int:
         """Return the display length in characters, or in bytes for a binary string."""
-        t = term.type
+        t = e.type
         if t.kind == "null":
             return 0
-        if term.operation == "derived" and t.declared is None and t.kind == term.operands[0].type.kind:
-            key = id(term.operands[0]), False
+        if e.operation == "derived" and t.declared is None and t.kind == e.args[0].type.kind:
+            key = e.args[0], False
             if key not in self._derived:
-                self._derived[key] = self.chars(term.operands[0])
+                self._derived[key] = self.chars(e.args[0])
             return self._derived[key]
         if t.kind in ("string", "binary"):
-            return max(0, min(self._string_chars(term), UNBOUNDED_CHARS))
+            return max(0, min(self._string_chars(e), UNBOUNDED_CHARS))
         if t.kind in ("double", "float"):
-            return self._float_chars(term)
+            return self._float_chars(e)
         if t.kind in ("decimal", "wide"):
-            return self.precision(term) + bool(t.decimals) + (t.declared is None or not t.declared.unsigned)
+            return self.precision(e) + bool(t.decimals) + (t.declared is None or not t.declared.unsigned)
         if t.kind in ("int", "uint", "bool") and not t.is_year:
-            fixed = self._fixed_integer_chars(term)
-            return fixed if fixed is not None else self.precision(term) + (t.kind != "uint")
+            fixed = self._fixed_integer_chars(e)
+            return fixed if fixed is not None else self.precision(e) + (t.kind != "uint")
         return UNBOUNDED_CHARS if t.kind == "json" else display_length(types.result_type(t))
 
-    def precision(self, term: Term) -> int:
-        """Return the number of digits of `term` as an exact number."""
-        t = term.type
+    def precision(self, e: BoundExpr) -> int:
+        """Return the number of digits of `e` as an exact number."""
+        t = e.type
         if t.temporal:
             return _TEMPORAL_DIGITS[t.kind] + t.scale
-        if t.kind == "binary" and term.operation == "literal":
-            return len(str(256 ** min(self.chars(term), 8) - 1))
+        if t.kind == "binary" and e.operation == "literal":
+            return len(str(256 ** min(self.chars(e), 8) - 1))
         if t.kind not in ("int", "uint", "bool", "bit", "decimal", "wide"):
-            return min(self.chars(term), _MAX_PRECISION)
-        if t.integral and (fixed := self._fixed_integer_chars(term)) is not None:
+            return min(self.chars(e), _MAX_PRECISION)
+        if t.integral and (fixed := self._fixed_integer_chars(e)) is not None:
             return max(1, fixed - (t.kind != "uint"))
-        return max(1, _scale(term), min(self._compute_precision(term), _MAX_PRECISION))
+        return max(1, _scale(e), min(self._compute_precision(e), _MAX_PRECISION))
 
-    def _value(self, term: Term) -> Any:
-        if term.param_index is None:
-            return term.value
-        self.used_params.add(term.param_index)
-        return term.value if self._values is None else self._values[term.param_index]
+    def _value(self, e: BoundExpr) -> Any:
+        if e.param_index is None:
+            return e.value
+        self.used_params.add(e.param_index)
+        return e.value if self._values is None else self._values[e.param_index]
 
-    def _integer(self, term: Term) -> int | None:
-        """Return the value of an integer literal, or None for any other term."""
-        if term.operation == "neg":
-            value = self._integer(term.operands[0])
+    def _integer(self, e: BoundExpr) -> int | None:
+        """Return the value of an integer literal, or None for any other node."""
+        if e.operation == "neg":
+            value = self._integer(e.args[0])
             return None if value is None else -value
-        value = self._value(term) if term.operation == "literal" and term.type.integral else None
+        value = self._value(e) if e.operation == "literal" and e.type.integral else None
         return value if isinstance(value, int) else None
 
-    def _fixed_integer_chars(self, term: Term) -> int | None:
+    def _fixed_integer_chars(self, e: BoundExpr) -> int | None:
         """Return the length of an integer if it doesn't depend on operands or on a declared type."""
-        name = term.operation
+        name = e.operation
         if name in _LONG_BOOLEANS:
             return _BIGINT_CHARS
-        if term.type.kind == "bool" and name not in CHOICES and name not in PASS_FIRST:
+        if e.type.kind == "bool" and name not in CHOICES and name not in PASS_FIRST:
             return 1
         if name in ("literal", "add", "sub", "mul", "mod", "intdiv", "neg", "abs", "lag", "lead"):
             return None
-        if name in CHOICES or name in PASS_FIRST or term.type.declared is not None:
+        if name in CHOICES or name in PASS_FIRST or e.type.declared is not None:
             return None
-        return _EXTRACT_CHARS.get(term.value) if name == "extract" else _INTEGER_CHARS.get(name, _BIGINT_CHARS)
+        if isinstance(e, FunctionCall) and name == "extract":
+            return _EXTRACT_CHARS.get(e.keywords[0].lower())
+        return _INTEGER_CHARS.get(name, _BIGINT_CHARS)
 
-    def _compute_precision(self, term: Term) -> int:
-        name, operands, scale, t = term.operation, term.operands, _scale(term), term.type
+    def _compute_precision(self, e: BoundExpr) -> int:
+        name, operands, scale, t = e.operation, e.args, _scale(e), e.type
         if name == "literal" and t.integral:
-            value = self._value(term)
+            value = self._value(e)
             return len(str(abs(value))) if isinstance(value, int) else _BIGINT_CHARS - 1
         if name == "literal":
             return max(t.precision, scale + 1)
@@ -169,7 +174,7 @@ class Lengths:
         if name in ("lag", "lead"):
             return max(map(self._integer_digits, operands[::2])) + scale
         if name == "derived":
-            key = id(operands[0]), True
+            key = operands[0], True
             if key not in self._derived:
                 self._derived[key] = self._integer_digits(operands[0])
             return self._derived[key] + scale
@@ -181,64 +186,64 @@ class Lengths:
             return bits or _INTEGER_DIGITS.get(t.declared.name, 20 if t.declared.unsigned else 19)
         return types.decimal_digits(t)[0] + scale
 
-    def _integer_digits(self, term: Term) -> int:
-        return self.precision(term) - _scale(term)
+    def _integer_digits(self, e: BoundExpr) -> int:
+        return self.precision(e) - _scale(e)
 
-    def _float_chars(self, term: Term) -> int:
-        if term.operation == "literal":
-            return len(str(term.value))
-        if term.type.declared is not None:
-            return display_length(term.type.declared)
-        return 8 if term.operation == "pi" else 23
+    def _float_chars(self, e: BoundExpr) -> int:
+        if isinstance(e, BoundLiteral):
+            return len(str(e.written))
+        if e.type.declared is not None:
+            return display_length(e.type.declared)
+        return 8 if e.operation == "pi" else 23
 
-    def _chars_in(self, term: Term, result: SqlType) -> int:
-        """Return the length of `term` as a part of a string of the type `result`."""
-        if term.type.kind == "double" and term.type.declared is None:
+    def _chars_in(self, e: BoundExpr, result: SqlType) -> int:
+        """Return the length of `e` as a part of a string of the type `result`."""
+        if e.type.kind == "double" and e.type.declared is None:
             return 22
-        return self.chars(term) * (get_bytes_per_char(term.type) if result.kind == "binary" else 1)
+        return self.chars(e) * (get_bytes_per_char(e.type) if result.kind == "binary" else 1)
 
-    def _string_chars(self, term: Term) -> int:
-        name, operands, t = term.operation, term.operands, term.type
+    def _string_chars(self, e: BoundExpr) -> int:
+        name, operands, t = e.operation, e.args, e.type
         if name == "literal":
-            value = self._value(term)
+            value = self._value(e)
+            if isinstance(e, MeasuredValue) and value is MISSING:
+                return e.chars
             return len(value) if isinstance(value, str | bytes) else _BOUND_CHARS
         if (declared := t.declared) is not None:
             if declared.values:
                 lengths = list(map(len, declared.values))
                 return max(lengths) if declared.name == "enum" else sum(lengths) + len(lengths) - 1
             return TEXT_BYTES.get(declared.name, UNBOUNDED_CHARS) if declared.length is None else declared.length
-        if name in ("column", "cast", "group_concat") and term.value is not None:
-            return int(term.value)
+        if isinstance(e, MeasuredValue):
+            return e.chars
         if name in _STRING_CHARS:
             return _STRING_CHARS[name]
         if name in DATE_ARITHMETIC:
             return _DATE_STRING_CHARS
-        if operands and (name in PASS_FIRST or name in ("cast", "collate")):
+        if operands and (name in PASS_FIRST or name in ("cast", "collate", "introducer")):
             return self._chars_in(operands[0], t)
         if name in CHOICES or name in ("lag", "lead"):
             return max(self._chars_in(one, t) for one in (operands if name in CHOICES else operands[::2]))
         if name == "propertyeq":
             return self._chars_in(operands[-1], t)
-        if name == "dpipe":
-            return sum(self._chars_in(one, t) for one in operands)
-        if term.function is None:
+        if (function := FUNCTIONS.get(name)) is None:
             return UNBOUNDED_CHARS
-        rule = term.function.max_length
+        rule = function.max_length
         if isinstance(rule, int) and name != "sha2":
             return rule
         lengths = [self._chars_in(one, t) for one in operands] or [0]
-        if (chars := self._call_chars(term, lengths)) is not None:
+        if (chars := self._call_chars(e, lengths)) is not None:
             return chars
         if not callable(rule):
             return rule or max(_DEFAULT_CHARS, 6 * sum(lengths))
         counts = [self._integer(one) for one in operands]
         return rule(lengths, [UNBOUNDED_CHARS if count is None else max(count, 0) for count in counts])
 
-    def _call_chars(self, term: Term, lengths: Sequence[int]) -> int | None:
+    def _call_chars(self, e: BoundExpr, lengths: Sequence[int]) -> int | None:
         """Return the length for a function whose rule needs more than a `LengthRule` gets, else None."""
-        operands = term.operands
+        operands = e.args
         size_bytes = lengths[0] * get_bytes_per_char(operands[0].type) if operands else 0
-        match term.operation:
+        match e.operation:
             case "hex":
                 return 16 if operands[0].type.numeric else 2 * size_bytes
             case "unhex":
@@ -274,11 +279,13 @@ class Lengths:
                 return rest if count is None else min(rest, count)
             case "date_format" | "time_format" if operands[-1].operation == "literal":
                 if lengths[-1] <= _DEFAULT_CHARS:
-                    parts = re.findall("(?s)%?.", str(self._value(operands[-1])))
+                    if (pattern := self._value(operands[-1])) is MISSING:
+                        return lengths[-1]  # A typed literal has no specifiers.
+                    parts = re.findall("(?s)%?.", str(pattern))
                     return sum(_FORMAT_CHARS.get(part[1:], 1) for part in parts)
         return None
 
 
-def _scale(term: Term) -> int:
-    t = term.type
+def _scale(e: BoundExpr) -> int:
+    t = e.type
     return t.decimals if t.kind in ("decimal", "wide") else t.scale if t.temporal else 0

@@ -1,1 +1,1 @@
-"""Builds the bound tree of an expression from its typed operands, with the conversions that its operator needs."""
+"""One rule for each operator, which binds its operands, derives its type and adds its row form."""

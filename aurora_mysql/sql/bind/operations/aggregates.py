@@ -1,33 +1,36 @@
-"""Binds aggregates and window functions."""
+"""Binds aggregates."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from decimal import Decimal
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.operations import conversions
-from aurora_mysql.sql.bind.operations.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
-from aurora_mysql.sql.bind.operations.dates import make_shift_opcode
-from aurora_mysql.sql.bind.operations.nodes import (
-    call,
-    constant,
-    drop_branch_text,
-    failure,
-    make_opcode,
-    require,
-)
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bind.grouped_values import normalize_names
+from aurora_mysql.sql.bind.names import find_owner
 from aurora_mysql.sql.bind.operations.operators import make_quotient
-from aurora_mysql.sql.bind.operations.site import Site
+from aurora_mysql.sql.bind.positions import position_of
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import conversions
+from aurora_mysql.sql.bind.row_forms.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, failure, require
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm
-from aurora_mysql.sql.functions.aggregates import call_name, find_aggregating_scope, find_rollup_keys, is_bound_value
-from aurora_mysql.sql.functions.windows import WINDOW_ONLY, resolve_window
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text, get_operand
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat, RollupFlags, SortItem
+from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, OrderTerm
+from aurora_mysql.sql.functions.aggregates import call_name, contains_window
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.aggregates import derive_aggregate_type
+from aurora_mysql.sql.type_rules.collations import check_mix, inherit_collation
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Creates the node of one aggregate, as a part of a group or of a window.
 Maker = Callable[..., Expr]
@@ -35,33 +38,125 @@ _VARIANCES = {"std": "var_pop", "stddev": "var_pop", "stddev_pop": "var_pop", "v
 _VARIANCES |= {"var_pop": "var_pop", "stddev_samp": "var_samp", "var_samp": "var_samp"}
 
 
-def bind_aggregate(site: Site) -> Expr:
-    if call_name(site.node) == "grouping":
-        result = constant(0)
-        for number in find_rollup_keys(site.node, site.scope):
-            flag = tree.RollupKey(types.INT, block=site.scope.block, number=number, is_flag=True)
-            shifted = call(types.INT, {"arithmetic": "shift_left"}, result, constant(1))
-            result = call(types.INT, {"arithmetic": "bit_or"}, shifted, flag)
-        return result
-    scope = find_aggregating_scope(site.translator, site.node, site.scope)
-    # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked.
-    require(scope is site.scope or (scope.group is not None and scope.group.nodes))
+def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+    """Bind an aggregate or GROUPING(). Raises 1111 where aggregates are not allowed."""
+    if call_name(node) == "grouping":
+        return _bind_rollup_flags(binder.context, node, scope)
+    owner = find_owner(binder.context, node, scope)
+    is_outer = owner is not scope and owner.aggregates_allowed and not owner.aggregate_depth
+    if is_outer:
+        # It aggregates the rows of the outer query whose columns it refers to.
+        scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False)
+    if scope.aggregate_depth or not scope.aggregates_allowed:
+        raise mysql_error(1111)
+    check_no_window(node)
+    scope.aggregate_depth += 1
+    try:
+        e = bind_aggregate_call(binder, node, scope)
+    finally:
+        scope.aggregate_depth -= 1
+    e.has_only_outer_columns = owner is not scope
+    if is_outer and scope.group is not None and scope.group.implicit:
+        # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked.
+        return binder.add_row_form(e, None)
 
-    def make(t: types.SqlType, value: Expr, function: Any, **options: Any) -> Expr:
+    def make(t: SqlType, value: Expr, function: Any, **options: Any) -> Expr:
         scope.aggregates.append(Aggregate(t, (value,), block=scope.block, function=function, **options))
         return scope.aggregates[-1]
 
-    return _bind_call(site, site.node, make)
+    return binder.add_row_form(e, lambda _, e: compute_aggregate(e, e.values, make))
 
 
-def _bind_call(site: Site, node: exp.Expression, make: Maker) -> Expr:
-    name, t = call_name(node), site.type
+def check_no_window(node: exp.Expression) -> None:
+    """Raise 3593 if the arguments of a call have a window function."""
+    if contains_window(node):
+        raise mysql_error(3593, next(call_name(window.this) for window in node.find_all(exp.Window)))
+
+
+def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr:
+    context.pin_literals(node)
+    numbers, result = _find_rollup_keys(node, scope), constant(0)
+    for number in numbers:
+        flag = tree.RollupKey(types.INT, block=scope.block, number=number, is_flag=True)
+        shifted = call(types.INT, {"arithmetic": "shift_left"}, result, constant(1))
+        result = call(types.INT, {"arithmetic": "bit_or"}, shifted, flag)
+    return RollupFlags("grouping", types.INT, block=scope.block, numbers=numbers, row_form=result)
+
+
+def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
+    """Return the positions in GROUP BY of the arguments of GROUPING(). Raises 1111, 3602."""
+    if scope.group is None or not scope.group.rollup:
+        raise mysql_error(1111)
+    numbers, grouped = [], [item for item, _ in scope.group.nodes]
+    for position, argument in enumerate(node.expressions, 1):
+        candidates = [argument, scope.items.get(argument.name.lower(), argument)]
+        named = [normalize_names(item, replace(scope, alias_first=False)) for item in candidates]
+        matches = next((item for item in named if item in grouped), None)
+        if matches is None:
+            raise mysql_error(3602, position)
+        numbers.append(grouped.index(matches))
+    return numbers
+
+
+def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> BoundAggregate:
+    """Bind the call without checking where it stands, and without a row form."""
     if isinstance(node, exp.GroupConcat):
-        return _bind_group_concat(site, node, make)
+        return _bind_group_concat(binder, node, scope)
+    name, settings = call_name(node), binder.context.settings
     arguments = [node.this, *node.expressions] if isinstance(node, exp.Count) else node.expressions
-    is_distinct = isinstance(arguments[0], exp.Distinct)
+    is_distinct = bool(arguments) and isinstance(arguments[0], exp.Distinct)
     arguments = arguments[0].expressions if is_distinct else arguments
-    values = [constant(1) if isinstance(argument, exp.Star) else site.get_value(argument) for argument in arguments]
+    if name == "count" and len(arguments) == 1 and isinstance(arguments[0], exp.Star):
+        return BoundAggregate(name, types.INT, block=scope.block, is_distinct=is_distinct)
+    if len(arguments) != 1 + (name == "json_objectagg") and not (name == "count" and is_distinct):
+        raise mysql_error(1064, ")", 1)
+    args = [binder.bind(argument, scope) for argument in arguments]
+    if name in ("min", "max") and args[0].type.conflict:
+        check_mix(settings, args * 2, name)
+    t = derive_aggregate_type(settings, name, args[0])
+    return BoundAggregate(name, t, args, block=scope.block, is_distinct=is_distinct)
+
+
+def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> GroupConcat:
+    context, inner, ordered, written = binder.context, node.this, [], node.args.get("separator")
+    separator = "," if written is None else context.pin(binder.bind(written, scope))
+    if isinstance(inner, exp.Order):
+        inner, ordered = inner.this, inner.expressions
+    is_distinct = isinstance(inner, exp.Distinct)
+    items = [
+        binder.bind(part, scope)
+        for one in (inner.expressions if is_distinct else [inner])
+        for part in (one.expressions if isinstance(one, exp.Concat) else [one])
+    ]
+    order = []
+    for one in ordered:
+        position = position_of(context, unwrap_scalar(one.this), len(items), "order clause")
+        key = binder.bind(one.this, scope) if position is None else items[position]
+        order.append(SortItem(key, bool(one.args.get("desc"))))
+    result = inherit_collation(context.settings, items, types.STRING)
+    return GroupConcat(
+        "group_concat",
+        result.type,
+        [*items, *(one.value for one in order)],
+        block=scope.block,
+        is_distinct=is_distinct,
+        width=len(items),
+        order=order,
+        separator=separator if isinstance(separator, bytes) else str(separator),
+        max_bytes=min(context.settings.group_concat_max_len, 2**31 - 2),
+        **result.copy_facts(),
+    )
+
+
+def make_order_terms(order: Sequence[SortItem]) -> tuple[OrderTerm, ...]:
+    return tuple(make_order_term(get_operand(value), descends=descends) for value, descends in order)
+
+
+def compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], make: Maker) -> Expr:
+    """Return the row form of an aggregate whose arguments have the row forms `values`."""
+    if isinstance(e, GroupConcat):
+        return _compute_group_concat(e, values[: e.width], make)
+    name, t, is_distinct, values = e.operation, e.type, e.is_distinct, values or [constant(1)]
     value = values[0]
     if name == "count":
         return make(
@@ -82,10 +177,10 @@ def _bind_call(site: Site, node: exp.Expression, make: Maker) -> Expr:
     if name in ("bit_and", "bit_or", "bit_xor"):
         return make(t, conversions.to_bits(value), name)
     require(name in ("json_arrayagg", "json_objectagg"))
-    return _bind_json_aggregate(values, make)
+    return _compute_json_aggregate(values, make)
 
 
-def _bind_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
+def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
     concat = partial(call, types.JSON, {"string": "concat"})
     element = tree.Coalesce(types.JSON, (conversions.to_json(values[-1]), constant("null")))
     if len(values) == 1:
@@ -98,98 +193,12 @@ def _bind_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
     return tree.PythonCall(types.JSON, (document,), function=udf("my_json_normal"))
 
 
-def _bind_group_concat(site: Site, node: exp.GroupConcat, make: Maker) -> Expr:
-    inner, ordered, separator = node.this, [], node.args.get("separator")
-    if isinstance(inner, exp.Order):
-        inner, ordered = inner.this, inner.expressions
-    is_distinct = isinstance(inner, exp.Distinct)
-    arguments = inner.expressions if is_distinct else [inner]
-    values = [
-        site.get_value(part)
-        for one in arguments
-        for part in (one.expressions if isinstance(one, exp.Concat) else [one])
-    ]
-    order = []
-    for one in ordered:
-        term = unwrap_scalar(one.this)
-        is_position = isinstance(term, exp.Literal) and term.is_int and not is_bound_value(site.translator, term)
-        key = values[int(term.name) - 1] if is_position else site.get_value(one.this)
-        order.append(make_order_term(key, descends=bool(one.args.get("desc"))))
-    texts, joiner = (
-        [to_text(drop_branch_text(value)) for value in values],
-        "," if separator is None else site.get_arg(separator).value,
-    )
-    require(isinstance(joiner, str))
+def _compute_group_concat(e: GroupConcat, values: Sequence[Expr], make: Maker) -> Expr:
+    require(isinstance(e.separator, str))
+    texts = [to_text(drop_branch_text(value)) for value in values]
     text = texts[0] if len(texts) == 1 else call(types.STRING, {"string": "concat"}, *texts)
-    distinct = tuple(map(make_equality_key, values)) if is_distinct else ()
-    order += [make_order_term(value) for value in values if is_distinct]
-    joined = make(site.type, text, {"join": joiner}, distinct=distinct, order=tuple(order))
-    max_bytes = constant(min(site.translator.builder.plan_ctx.settings.group_concat_max_len, 2**31 - 2))
-    return call(site.type, {"string": "limit_length"}, joined, max_bytes, fallback=udf("my_group_cut", warns=True))
-
-
-def bind_window(site: Site) -> Expr:
-    inner, scope, t = site.node.this, site.scope, site.type
-    inner = inner.this if isinstance(inner, exp.RespectNulls) else inner
-    partition, ordered, frame = resolve_window(site.node, scope)
-    order = tuple(make_order_term(site.get_value(one.this), descends=bool(one.args.get("desc"))) for one in ordered)
-    groups = [site.get_value(one) for one in partition]
-    if groups or order:
-        scope.window_terms = (*map(make_order_term, groups), *order)
-    bounds: tuple[FrameBound, FrameBound] = ("Unbounded", "Peers")
-    if frame is not None:
-        bounds = _bind_bound(site, frame, "start", order), _bind_bound(site, frame, "end", order)
-    keys = tuple(conversions.make_sort_key(value) for value in groups)
-
-    def add(t: types.SqlType, function: str, *operands: Expr, aggregate: Aggregate | None = None) -> Expr:
-        window = tree.WindowCall(
-            t,
-            operands,
-            block=scope.block,
-            function=function,
-            partition=keys,
-            order=order,
-            frame=bounds,
-            aggregate=aggregate,
-        )
-        scope.window_calls.append(window)
-        return window
-
-    def make(t: types.SqlType, value: Expr, function: Any, **options: Any) -> Expr:
-        return add(t, "aggregate", aggregate=Aggregate(t, (value,), block=scope.block, function=function, **options))
-
-    name = call_name(inner)
-    if name not in WINDOW_ONLY:
-        return _bind_call(site, inner, make)
-    values = [site.get_value(argument) for argument in inner.expressions]
-    if name in ("lag", "lead"):
-        value, distance, default = [*values, *(constant(1), constant(None))[len(values) - 1 :]]
-        return add(
-            t, name, conversions.convert(value, t), conversions.to_int(distance), conversions.convert(default, t)
-        )
-    if name in ("first_value", "nth_value"):
-        return add(t, "nth_value", values[0], conversions.to_int(values[1]) if values[1:] else constant(1))
-    return add(t, name, *(map(conversions.to_int, values) if name == "ntile" else values))
-
-
-def _bind_bound(site: Site, frame: exp.Expression, which: str, order: Sequence[OrderTerm]) -> FrameBound:
-    value, is_rows = frame.args.get(which), str(frame.args["kind"]).upper() == "ROWS"
-    if value is None or isinstance(value, str):
-        return "Unbounded" if str(value).upper() == "UNBOUNDED" else 0 if is_rows else "Peers"
-    sign = -1 if str(frame.args.get(f"{which}_side")).upper() == "PRECEDING" else 1
-    distance = site.get_arg(value.this if isinstance(value, exp.Interval) else value).value
-    require(str(distance).isdecimal() or not (is_rows or isinstance(value, exp.Interval)))
-    if is_rows:
-        return sign * min(int(distance), 2**62)
-    key, sign = order[0].key, -sign if order[0].descends else sign
-    if isinstance(value, exp.Interval):
-        return call(
-            key.type,
-            make_shift_opcode(value.args["unit"].name, sign),
-            conversions.to_datetime(key),
-            constant(int(distance)),
-        )
-    require(key.type.numeric)
-    step: Expr = tree.Constant(types.decimal(38, 0), value=sign * Decimal(str(distance)))
-    operands = map(conversions.to_double, (key, step)) if key.type.kind in ("double", "float") else (key, step)
-    return call(key.type, make_opcode("arithmetic", "add", "signed"), *operands)
+    compared = values if e.is_distinct else ()
+    order = (*make_order_terms(e.order), *map(make_order_term, compared))
+    joined = make(e.type, text, {"join": e.separator}, distinct=tuple(map(make_equality_key, compared)), order=order)
+    cut = udf("my_group_cut", warns=True)
+    return call(e.type, {"string": "limit_length"}, joined, constant(e.max_bytes), fallback=cut)

@@ -1,56 +1,60 @@
-"""Binds arithmetic, logic, bit operators, CASE and CAST."""
+"""Binds the arithmetic, bit and logical operators."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.operations import conversions, dates
-from aurora_mysql.sql.bind.operations.comparisons import compare
-from aurora_mysql.sql.bind.operations.conversions import (
-    cast,
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import (
     conform,
-    convert,
     to_bits,
     to_condition,
     to_double,
     to_number,
+    to_unrounded,
 )
-from aurora_mysql.sql.bind.operations.nodes import (
-    NoRowFormError,
+from aurora_mysql.sql.bind.row_forms.nodes import (
     call,
     constant,
     failure,
     logic,
     make_opcode,
-    relabel,
     require,
-    share,
 )
-from aurora_mysql.sql.bind.operations.site import Site
-from aurora_mysql.sql.bind.operations.variables import to_unrounded
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundConnective
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.functions import column_coercion
-from aurora_mysql.sql.lower.duckdb.parameters import warning_token
+from aurora_mysql.sql.context.statement_values import warning_token
+from aurora_mysql.sql.parse.fingerprint import count_digits
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.numbers import (
+    derive_arithmetic_type,
+    derive_bits_type,
+    derive_integer_quotient_type,
+    derive_negated_type,
+    derive_number_type,
+    derive_quotient_type,
+    derive_remainder_type,
+    should_widen,
+    widen_type,
+)
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.diagnostics import division_by_zero
 
-_ARITHMETIC: dict[type, str] = {exp.Add: "add", exp.Sub: "subtract", exp.Mul: "multiply"}
-BIT_OPERATORS: dict[type, str] = {
-    exp.BitwiseAnd: "bit_and",
-    exp.BitwiseOr: "bit_or",
-    exp.BitwiseXor: "bit_xor",
-    exp.BitwiseLeftShift: "shift_left",
-    exp.BitwiseRightShift: "shift_right",
-}
-#: DuckDB pads to a greater length, because it checks the memory for the results of many rows together.
-_MAX_PADDED_BYTES = 4096
+#: The opcodes of the operations.
+_SUMS_AND_PRODUCTS = {"add": "add", "sub": "subtract", "mul": "multiply"}
+_SHIFTS = {"bitwiseleftshift": "shift_left", "bitwiserightshift": "shift_right"}
+_BIT_OPERATORS = {"bitwiseand": "bit_and", "bitwiseor": "bit_or", "bitwisexor": "bit_xor", **_SHIFTS}
 _OVERFLOWS = {
     kind: failure(1690, name, "expression")
     for kind, name in (("int", "BIGINT"), ("uint", "BIGINT UNSIGNED"), ("double", "DOUBLE"))
@@ -68,19 +72,48 @@ def to_operands(values: Sequence[Expr], t: SqlType) -> list[Expr]:
     return [to_double(value) if t.kind == "double" else to_number(value) for value in values]
 
 
-def bind_arithmetic(site: Site) -> Expr:
-    node, t = site.node, site.type
-    for interval in (node.expression, node.this):
-        if isinstance(interval, exp.Interval) and interval.args.get("unit") is not None:
-            sign = -1 if isinstance(node, exp.Sub) else 1
-            return dates.shift(site, interval.args["unit"].name, sign, has_interval=True)
-    opcode = make_opcode("arithmetic", _ARITHMETIC[type(node)], get_signedness(t))
-    return call(t, opcode, *to_operands(site.values, t), fallback=_OVERFLOWS.get(t.kind))
+def _bind_numbers(
+    binder: Binder,
+    operation: str,
+    args: Sequence[BoundExpr],
+    derive_type: Callable[[SqlType, SqlType], SqlType],
+    make_row_form: Callable[[BindContext, BoundExpr], Expr] | None,
+) -> BoundExpr:
+    """Bind an operator of two numbers. Its result is wide if the session asks for that and 38 digits may not do."""
+    context, (a, c) = binder.context, args
+    x, y = _derive_operand_type(context, a, c), _derive_operand_type(context, c, a)
+    if should_widen(context.settings, t := derive_type(x, y)):
+        t = derive_type(x := widen_type(x), y)
+    return binder.add_row_form(BoundArithmetic(operation, t, args, operand_types=(x, y)), make_row_form)
 
 
-def _handle_zero_divisor(site: Site) -> PythonFunction:
-    warns = SqlMode.ERROR_FOR_DIVISION_BY_ZERO in site.translator.builder.plan_ctx.settings.sql_mode
-    is_double = site.type.kind == "double"
+def _derive_operand_type(context: BindContext, e: BoundExpr, other: BoundExpr) -> SqlType:
+    """Return the type of `e` as a number. Next to a DECIMAL, the digits of an integer literal matter."""
+    if e.param_index is None or e.type.kind != "int" or e.type.precision or other.type.kind != "decimal":
+        return derive_number_type(e)
+    context.plan_ctx.sized_params.add(e.param_index)
+    return SqlType("int", precision=count_digits(e.value))
+
+
+def _bind_sides(binder: Binder, node: exp.Binary, scope: Scope) -> tuple[BoundExpr, BoundExpr]:
+    return binder.bind(node.this, scope), binder.bind(node.expression, scope)
+
+
+@binds(exp.Mul)
+def bind_arithmetic(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
+    """Bind +, - or * of numbers."""
+    is_signed = node.key == "sub" and SqlMode.NO_UNSIGNED_SUBTRACTION in binder.context.settings.sql_mode
+    derive_type = partial(derive_arithmetic_type, node.key, is_signed=is_signed)
+    return _bind_numbers(binder, node.key, _bind_sides(binder, node, scope), derive_type, _make_arithmetic)
+
+
+def _make_arithmetic(_: BindContext, e: BoundExpr) -> Expr:
+    opcode = make_opcode("arithmetic", _SUMS_AND_PRODUCTS[e.operation], get_signedness(e.type))
+    return call(e.type, opcode, *to_operands(e.values, e.type), fallback=_OVERFLOWS.get(e.type.kind))
+
+
+def _handle_zero_divisor(context: BindContext, t: SqlType) -> PythonFunction:
+    warns, is_double = SqlMode.ERROR_FOR_DIVISION_BY_ZERO in context.settings.sql_mode, t.kind == "double"
 
     def divide(run: Run, _: Any, divisor: Any) -> None:
         if divisor:
@@ -97,143 +130,95 @@ def make_quotient(t: SqlType, operands: Sequence[Expr], fallback: PythonFunction
     return call(t, opcode, *to_operands(operands, t), fallback=fallback)
 
 
-def bind_division(site: Site) -> Expr:
-    return make_quotient(site.type, site.values, _handle_zero_divisor(site))
+@binds(exp.Div)
+def _bind_division(binder: Binder, node: exp.Div, scope: Scope) -> BoundExpr:
+    user, increment = node.parent, binder.context.settings.div_precision_increment
+    while isinstance(user, exp.Paren | exp.Alias | exp.Select | exp.Subquery):
+        user = user.parent
+    derive_type = partial(derive_quotient_type, increment=increment, is_factor=isinstance(user, exp.Mul))
+    return _bind_numbers(binder, "div", _bind_sides(binder, node, scope), derive_type, _make_division)
 
 
-def bind_integer_division(site: Site) -> Expr:
-    opcode = make_opcode("arithmetic", "integer_divide", get_signedness(site.type))
-    return call(site.type, opcode, *map(to_number, site.values), fallback=_handle_zero_divisor(site))
+def _make_division(context: BindContext, e: BoundExpr) -> Expr:
+    return make_quotient(e.type, e.values, _handle_zero_divisor(context, e.type))
 
 
-def bind_modulo(site: Site) -> Expr:
-    operands = to_operands(site.values, site.type)
-    return call(site.type, {"arithmetic": "modulo"}, *operands, fallback=_handle_zero_divisor(site))
+@binds(exp.IntDiv)
+def _bind_integer_division(binder: Binder, node: exp.IntDiv, scope: Scope) -> BoundExpr:
+    args = _bind_sides(binder, node, scope)
+    return _bind_numbers(binder, "intdiv", args, derive_integer_quotient_type, _make_integer_division)
 
 
-def bind_negation(site: Site) -> Expr:
-    if not site.operands:
-        return tree.Constant(site.type, value=-(2**63))
-    (value,) = to_operands(site.values, site.type)
-    if site.type.kind == "decimal" and value.type.integral:
-        value = conform(value, site.type)
-    return tree.Cast(site.type, (value,), opcode={"arithmetic": "negate"}, fallback=_OVERFLOWS.get(site.type.kind))
+def _make_integer_division(context: BindContext, e: BoundExpr) -> Expr:
+    opcode = make_opcode("arithmetic", "integer_divide", get_signedness(e.type))
+    return call(e.type, opcode, *map(to_number, e.values), fallback=_handle_zero_divisor(context, e.type))
 
 
-def bind_bit_operator(site: Site) -> Expr:
-    return call(site.type, {"arithmetic": BIT_OPERATORS[type(site.node)]}, *map(to_bits, site.values))
+@binds(exp.Mod)
+def _bind_modulo(binder: Binder, node: exp.Mod, scope: Scope) -> BoundExpr:
+    return bind_remainder(binder, *_bind_sides(binder, node, scope))
 
 
-def bind_inversion(site: Site) -> Expr:
-    return call(site.type, {"arithmetic": "bit_xor"}, to_bits(site.values[0]), constant(2**64 - 1))
+def bind_remainder(binder: Binder, a: BoundExpr, c: BoundExpr) -> BoundExpr:
+    return _bind_numbers(binder, "mod", (a, c), derive_remainder_type, _make_remainder)
 
 
-def bind_connector(site: Site) -> Expr:
-    conditions = tuple(map(to_condition, site.values))
-    if isinstance(site.node, exp.Xor):
-        return logic("xor", *conditions)
-    return (tree.And if isinstance(site.node, exp.And) else tree.Or)(types.BOOL, conditions)
+def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
+    operands = to_operands(e.values, e.type)
+    return call(e.type, {"arithmetic": "modulo"}, *operands, fallback=_handle_zero_divisor(context, e.type))
 
 
-def bind_branches(site: Site, choose: Callable[[SqlType, Callable[[Expr], Expr]], Expr]) -> Expr:
-    """Bind a choice among branches, and its texts if it has any. `choose` takes a type and the conversion to it."""
-    value, text = choose(site.type, lambda branch: convert(branch, site.type)), site.result.branch_text
-    if text is not None and site.type.kind == "decimal":
-        shown = choose(types.STRING, lambda branch: conversions.to_text(_to_exact(branch))) if text.shown else None
-        stored = choose(types.STRING, lambda branch: conversions.to_stored_text(_to_exact(branch)))
-        text.bound = tree.BranchValue(site.type, (value,), shown=shown, stored=stored)
-    return value
+@binds(exp.Neg)
+def _bind_negation(binder: Binder, node: exp.Neg, scope: Scope) -> BoundExpr:
+    e = binder.bind(node.this, scope)
+    is_large = e.is_literal and e.type.kind == "uint"
+    if is_large and e.value == 2**63 and isinstance(node.this, exp.Literal):
+        return BoundExpr("neg", types.INT, (e,), row_form=constant(-(2**63)))
+    is_large = is_large or (e.operation == "neg" and e.type.kind == "int" and e.args[0].constant == 2**63)
+    t = types.decimal(20, 0) if is_large else derive_negated_type(derive_number_type(e))
+    return binder.add_row_form(BoundExpr("neg", t, (e,)), _make_negation)
 
 
-def _to_exact(branch: Expr) -> Expr:
-    """Return a branch of a DECIMAL as a number without the display format of its column."""
-    if branch.type.kind == "null" or isinstance(branch, tree.BranchValue):
-        return branch
-    number = to_number(to_unrounded(branch))
-    return relabel(number, number.type.without_zerofill())
+def _make_negation(_: BindContext, e: BoundExpr) -> Expr:
+    (value,) = to_operands(e.values, e.type)
+    if e.type.kind == "decimal" and value.type.integral:
+        value = conform(value, e.type)
+    return tree.Cast(e.type, (value,), opcode={"arithmetic": "negate"}, fallback=_OVERFLOWS.get(e.type.kind))
 
 
-def bind_case(site: Site) -> Expr:
-    node = site.node
-    branches, subject = node.args.get("ifs") or [node], node.this if isinstance(node, exp.Case) else None
-    default = node.args.get("default") or node.args.get("false")
-    conditions: list[Expr] = []
-    for branch in branches:
-        if subject is None:
-            condition = to_condition(site.get_value(branch.this))
-        else:
-            sides = site.get_arg(subject), site.get_arg(branch.this)
-            require(all(side.type.kind != "json" for side in sides))
-            condition = compare(site.translator.builder, "=", *sides, is_listed=True)
-        conditions.append(condition)
-
-    def choose(t: SqlType, to_type: Callable[[Expr], Expr]) -> Expr:
-        results = [to_type(site.get_value(branch.args["true"])) for branch in branches]
-        operands = [one for pair in zip(conditions, results, strict=True) for one in pair]
-        operands.append(constant(None) if default is None else to_type(site.get_value(default)))
-        return share([] if subject is None else [site.get_value(subject)], tree.Case(t, tuple(operands)))
-
-    return bind_branches(site, choose)
+@binds(exp.BitwiseAnd, exp.BitwiseOr, exp.BitwiseXor, exp.BitwiseLeftShift, exp.BitwiseRightShift, exp.BitwiseNot)
+def _bind_bit_operator(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+    args = [binder.bind(side, scope) for side in (node.this, node.expression) if side is not None]
+    t = derive_bits_type(args[:1] if node.key in _SHIFTS else args)
+    return binder.add_row_form(BoundExpr(node.key, t, args), _make_bit_operation)
 
 
-def bind_collate(site: Site) -> Expr:
-    return relabel(conversions.to_text(site.values[0]), site.type)
+def _make_bit_operation(_: BindContext, e: BoundExpr) -> Expr:
+    if e.operation == "bitwisenot":
+        return call(e.type, {"arithmetic": "bit_xor"}, to_bits(e.values[0]), constant(2**64 - 1))
+    return call(e.type, {"arithmetic": _BIT_OPERATORS[e.operation]}, *map(to_bits, e.values))
 
 
-def bind_introducer(site: Site) -> Expr:
-    (value,) = site.values
-    if site.type.kind == "binary":
-        return tree.Relabel(site.type, (conversions.to_bytes(value),))
-    require(value.type.kind == "string" and value.type.byte_codec == site.type.byte_codec)
-    return relabel(value, site.type)
+@binds(exp.Xor)
+def _bind_xor(binder: Binder, node: exp.Xor, scope: Scope) -> BoundExpr:
+    return binder.add_row_form(BoundExpr("xor", types.BOOL, _bind_sides(binder, node, scope)), make_logic)
 
 
-def bind_column_coercion(site: Site) -> Expr:
-    """Bind the conversion of a value for its column, or of a program's variable to its declared type."""
-    (value,), t, target = site.values, site.type, column_coercion.target_of(site.node)
-    if target is None:
-        if t.temporal:
-            return dates.convert(site, value)
-        require(t.kind == value.type.kind and t.kind in ("int", "string"))
-        return value
-    return conversions.convert_for_column(value, target)
+@binds(exp.And, exp.Or)
+def _bind_connective(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+    # Long chains come as deep left-leaning trees: walk them without recursion.
+    parts, first = [], node
+    while type(first) is type(node):
+        parts.append(first.expression)
+        first = first.this
+    args = [binder.bind(part, scope) for part in (first, *reversed(parts))]
+    e = BoundConnective(node.key, types.BOOL, args, is_in_join=scope.clause == "on clause")
+    return binder.add_row_form(e, make_logic)
 
 
-def _warn_always(value: Expr) -> Expr:
-    """Return the operand of CAST, which warns about a TEXT value too."""
-    return value if value.type.warns_as_number else relabel(value, value.type.without_declaration())
-
-
-def bind_cast(site: Site) -> Expr:
-    target, t = site.node.to, site.type
-    require(site.operands and not t.is_geometry and target.this != exp.DataType.Type.YEAR)
-    (value,) = site.values
-    if t.kind in ("int", "uint"):
-        number = value if value.type.integral else conversions.to_int(_warn_always(value))
-        if t.kind == "uint" and value.type.kind == "string" and not conversions.get_members(value.type):
-            return tree.PythonCall(t, (value,), function=conversions.udf("my_uint", warns=True))
-        require(t.kind == "int" or value.type.integral)
-        return cast(t, number, get_signedness(t))
-    if t.kind == "decimal":
-        is_text = value.type.kind == "string" and not conversions.get_members(value.type)
-        return cast(t, value if is_text else to_number(value), "decimal", t.precision, t.scale)
-    if t.kind in ("double", "float"):
-        return cast(t, to_double(value), t.kind)
-    if t.temporal:
-        return dates.convert(site, value)
-    if t.kind == "json":
-        if value.type.kind == "string":
-            return tree.PythonCall(t, (value,), function=conversions.udf("my_json_normal"))
-        return conversions.to_json(value)
-    require(t.kind in ("string", "binary"))
-    length = int(target.expressions[0].name) if target.expressions else None
-    if t.kind == "binary":
-        data = conversions.to_bytes(value)
-        if length is None:
-            return tree.Relabel(t, (data,))
-        require(length <= _MAX_PADDED_BYTES)
-        return tree.PythonCall(t, (data,), function=conversions.udf("my_binary_cast", length, warns=True))
-    if t.charset in (None, "utf8mb4") and value.type.kind != "binary":
-        text, cut = conversions.to_text(value), conversions.udf("my_char_cast", warns=True)
-        return text if length is None else call(t, {"string": "limit_length"}, text, constant(length), fallback=cut)
-    raise NoRowFormError
+def make_logic(_: BindContext, e: BoundExpr) -> Expr:
+    """Return the row form of AND, OR, XOR or NOT."""
+    conditions = tuple(map(to_condition, e.values))
+    if isinstance(e, BoundConnective):
+        return (tree.And if e.operation == "and" else tree.Or)(types.BOOL, conditions)
+    return logic(e.operation, *conditions)

@@ -1,239 +1,189 @@
-"""Binds comparisons, IS, BETWEEN, IN, LIKE and the predicates on subqueries."""
+"""Binds comparisons, IS, NOT, BETWEEN and IN."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from functools import partial
+from itertools import cycle
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import is_accent_sensitive, is_binary_collation, is_language_collation
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
-from aurora_mysql.sql.bind.operations.comparisons import compare, compare_rows, compare_with_list
-from aurora_mysql.sql.bind.operations.conversions import to_bytes, to_condition, to_double, to_text, udf
-from aurora_mysql.sql.bind.operations.nodes import (
-    call,
-    constant,
-    get_bound,
-    get_operand,
-    is_null,
-    logic,
-    make_opcode,
-    python,
-    require,
-    share,
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.operations import long_lists
+from aurora_mysql.sql.bind.operations.operators import make_logic
+from aurora_mysql.sql.bind.operations.subqueries import compare_with_query
+from aurora_mysql.sql.bind.output import COMPARED
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.comparisons import (
+    COMPARISONS,
+    check_comparison,
+    compare,
+    compare_rows,
+    compare_with_list,
 )
-from aurora_mysql.sql.bind.operations.site import Site
+from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, require, share
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
-from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr
-from aurora_mysql.sql.lower.duckdb import operators
-from aurora_mysql.sql.lower.duckdb.coercibility import common_collation, connection_collation, search_operand
-from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.parse.parentheses import row_items
-from aurora_mysql.sql.parse.parser import LIST_PARAM
-from aurora_mysql.sql.plan.dependencies import resolve
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundIn, BoundIs
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.udf.like import like_bytes
+from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, derive_collated_type
+from aurora_mysql.sql.type_rules.comparisons import (
+    has_list_collation,
+    is_integer_list,
+    is_null_if_zero,
+    pair_rows,
+    prepare_between,
+)
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.type_rules.typed import Operand, Typed
 
-_NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
-#: A pattern with one of these escape characters is rewritten for the backslash.
-_PLAIN_ESCAPES = "!#$&*+/:=@^|~"
-#: The character sets in whose collations the sort key of a string starts with that of each of its prefixes.
-_PREFIX_CHARSETS = ("utf8mb4", "utf8mb3", "latin1", "ascii")
-
-
-def bind_comparison(site: Site) -> Expr:
-    node, args, operator = site.node, site.args, operators.COMPARISONS[type(site.node)]
-    if isinstance(node.expression, exp.All):
-        return logic("not", _quantify(site, _NEGATED[operator]))
-    if isinstance(node.expression, exp.Any):
-        return _quantify(site, operator)
-    require(not site.queries)
-    return compare_rows(site.translator.builder, operator, list(zip(args[::2], args[1::2], strict=True)))
+_MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
-def bind_is(site: Site) -> Expr:
-    (e,), (value,) = site.args, site.values
-    if isinstance(site.node.expression, exp.Boolean):
-        expected = constant(int(not site.node.expression.this))
+def _pair_items(
+    left: list[exp.Expression] | None, right: list[exp.Expression] | None
+) -> list[tuple[exp.Expression, exp.Expression]]:
+    """Pair the scalars of two rows, including those of nested rows. Raises 1241 if their shapes differ."""
+    if left is None or right is None or len(left) != len(right):
+        raise mysql_error(1241, len(left) if left is not None else 1)
+    pairs = []
+    for a, c in zip(left, right, strict=True):
+        pairs += [(a, c)] if row_items(a) is None else _pair_items(row_items(a), row_items(c))
+    return pairs
+
+
+@binds(*COMPARISONS)
+def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
+    operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
+    left, right = map(row_items, sides)
+    if isinstance(sides[1], exp.Any | exp.All):
+        if left is not None and (operator, sides[1].key) not in (("=", "any"), ("<>", "all")):
+            raise mysql_error(1241, 1)
+        return compare_with_query(binder, sides[1].key, operator, left or sides[:1], unwrap(sides[1].this), scope)
+    for row, other, mirrored in ((left, sides[1], operator), (right, sides[0], _MIRRORED.get(operator, operator))):
+        if isinstance(query := unwrap(other), exp.Query) and row is not None:
+            return compare_with_query(binder, "with_row", mirrored, row, query, scope)
+        if isinstance(query, exp.Select):
+            query.meta[COMPARED] = True
+    nodes = [sides] if left is None and right is None else _pair_items(left, right)
+    pairs = [(binder.bind(a, scope), binder.bind(c, scope)) for a, c in nodes]
+    for pair in pairs:
+        check_comparison(binder.context, operator, *pair)
+    e = BoundComparison(node.key, types.BOOL, [side for pair in pairs for side in pair], operator=operator)
+    return binder.add_row_form(e, lambda context, _: compare_rows(context, operator, pairs))
+
+
+@binds(exp.Not)
+def _bind_not(binder: Binder, node: exp.Not, scope: Scope) -> BoundExpr:
+    if isinstance(node.this, exp.Is) and isinstance(node.this.expression, exp.Null):
+        return _bind_is(binder, node.this, scope, null_test="NOT NULL")
+    return binder.add_row_form(BoundExpr("not", types.BOOL, (binder.bind(node.this, scope),)), make_logic)
+
+
+@binds(exp.Is)
+def _bind_is(binder: Binder, node: exp.Is, scope: Scope, null_test: str = "NULL") -> BoundExpr:
+    e, expected = binder.bind(node.this, scope), node.expression
+    if not isinstance(expected, exp.Null | exp.Boolean):
+        raise unsupported("IS")
+    test = null_test if isinstance(expected, exp.Null) else "TRUE" if expected.this else "FALSE"
+    return binder.add_row_form(BoundIs("is", types.BOOL, (e,), test=test), _make_is)
+
+
+def _make_is(_: BindContext, e: BoundIs) -> Expr:
+    (value,) = e.values
+    if e.test in ("TRUE", "FALSE"):
+        expected = constant(int(e.test == "FALSE"))
         return tree.Comparison(types.BOOL, (logic("not", to_condition(value)), expected), operator="<=>")
-    if operators.is_null_if_zero(e):
+    if e.test == "NULL" and is_null_if_zero(e.args[0]):
         is_zero = tree.Comparison(types.BOOL, (value, tree.Constant(types.DATE, value=ZERO_DATE)), operator="=")
         return tree.Or(types.BOOL, (is_null(value), is_zero))
-    return is_null(value)
+    return is_null(value) if e.test == "NULL" else logic("not", is_null(value))
 
 
-def bind_not(site: Site) -> Expr:
-    (value,), operand = site.values, site.node.this
-    is_null_test = isinstance(operand, exp.Is) and isinstance(operand.expression, exp.Null)
-    return logic("not", is_null(value) if is_null_test else to_condition(value))
+@binds(exp.Between)
+def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> BoundExpr:
+    context, args = binder.context, [binder.bind(node.args[key], scope) for key in ("this", "low", "high")]
+    check_mix(context.settings, args, "between")
+    prepared: list[Typed] = prepare_between(context.settings, args, _collate, _to_number, as_searched)
+    for operator, limit in zip((">=", "<="), prepared[1:], strict=True):
+        check_comparison(context, operator, prepared[0], limit, is_listed=True)
+    return binder.add_row_form(BoundExpr("between", types.BOOL, args), partial(_make_between, prepared != args))
 
 
-def bind_between(site: Site) -> Expr:
-    builder, args = site.translator.builder, site.args
-    kinds = {"text" if e.type.textual else "number" if e.type.numeric else "other" for e in args}
-    if args[0].type.kind == "string" and kinds == {"text", "number"}:
-        value, low, high = map(to_double, site.values)
+def _to_number(e: Typed) -> Typed:
+    return Operand(derive_number_type(e))
+
+
+def _collate(e: Typed, name: str) -> Typed:
+    return Operand(derive_collated_type(e, name), explicit=True)
+
+
+def _make_between(is_converted: bool, context: BindContext, e: BoundExpr) -> Expr:
+    kinds = {"text" if one.type.textual else "number" if one.type.numeric else "other" for one in e.args}
+    if e.args[0].type.kind == "string" and kinds == {"text", "number"}:
+        value, low, high = map(to_double, e.values)
         tests = (tree.Comparison(types.BOOL, pair, operator="<=") for pair in ((low, value), (value, high)))
         return share([value], tree.And(types.BOOL, tuple(tests)))
-    prepared = operators.prepare_between(builder, *args)
-    require(all(one is other for one, other in zip(args, prepared, strict=True)))
-    bounds = (
-        compare(builder, operator, args[0], bound, is_listed=True)
-        for operator, bound in zip((">=", "<="), args[1:], strict=True)
+    require(not is_converted)
+    limits = (
+        compare(context, operator, e.args[0], e.args[at], is_listed=True) for at, operator in ((1, ">="), (2, "<="))
     )
-    return share(site.values[:1], tree.And(types.BOOL, tuple(bounds)))
+    return share(e.values[:1], tree.And(types.BOOL, tuple(limits)))
 
 
-def bind_in(site: Site) -> Expr:
-    node, builder, args = site.node, site.translator.builder, site.args
-    if site.queries:
-        return _quantify(site, "=")
-    if LIST_PARAM in node.meta:
-        return _bind_list_parameter(site)
-    if (left := row_items(node.this)) is None:
-        require(len(args) == len(node.expressions) + 1 and not any(e.explicit for e in args[1:]))
-        return compare_with_list(builder, args[0], args[1:])
-    width = len(left)
-    require(len(args) == width * (len(node.expressions) + 1))
-    rows = [list(zip(args[:width], args[at : at + width], strict=True)) for at in range(width, len(args), width)]
+@binds(exp.In)
+def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
+    context, left = binder.context, row_items(node.this)
+    if (query := node.args.get("query")) is not None:
+        return compare_with_query(binder, "in_query", "=", left or [node.this], unwrap(query), scope)
+    subjects = [binder.bind(item, scope) for item in left or [node.this]]
+    bind_list = _bind_value_list if left is None else _bind_row_list
+    if not long_lists.is_long_in(context, node):
+        return binder.add_row_form(bind_list(binder, subjects, node.expressions, scope), _make_in)
+    e = long_lists.try_bind_in(context, node, subjects, scope)
+    e = e or bind_list(binder, subjects, long_lists.expand_list(context, node), scope)
+    e.row_form = long_lists.make_list_search(context, node, subjects)
+    return e
+
+
+def _bind_value_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
+    context, (e,), values = binder.context, subjects, [binder.bind(item, scope) for item in items]
+    if not values:
+        raise mysql_error(1064, ")", 1)
+    args, last = [e, *values], values[-1]
+    check_mix(context.settings, args, " IN ")
+    if not has_list_collation(args):
+        for value in values:
+            check_comparison(context, "=", e, value, is_listed=len(values) > 1)
+        converts_nothing = is_integer_list(e, values) or e.type.kind == last.type.kind == "string"
+        if last.param_index is not None and e.origin is not None and converts_nothing:
+            context.plan_ctx.repeatable_params.add(last.param_index)
+    return BoundIn("in", types.BOOL, args)
+
+
+def _bind_row_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Expression], scope: Scope) -> BoundIn:
+    rows = [row_items(item) or () for item in items]
+    if any(len(row) != len(subjects) for row in rows):
+        raise mysql_error(1241, len(subjects))
+    values = [binder.bind(item, scope) for row in rows for item in row]
+    for a, c in zip(cycle(subjects), values):
+        # In a list of several rows, conflicting collations give way to that of the subject.
+        if len(rows) == 1 or not a.type.kind == c.type.kind == "string":
+            check_comparison(binder.context, "=", a, c, is_listed=len(rows) > 1)
+    return BoundIn("in", types.BOOL, [*subjects, *values], width=len(subjects))
+
+
+def _make_in(context: BindContext, e: BoundIn) -> Expr:
+    if e.width == 1:
+        require(not any(value.explicit for value in e.args[1:]))
+        return compare_with_list(context, e.args[0], e.args[1:])
+    rows = pair_rows(e.args, e.width)
     require(len(rows) == 1 or all(c.is_literal or c.type.kind != "string" for row in rows for _, c in row))
-    tests = [tuple(compare(builder, "=", *pair, is_listed=len(rows) > 1) for pair in row) for row in rows]
-    return share(site.values[:width], tree.Or(types.BOOL, tuple(tree.And(types.BOOL, test) for test in tests)))
-
-
-def _bind_list_parameter(site: Site) -> Expr:
-    """Bind IN with a long list of integers or strings, which is one parameter."""
-    e, (first,), collation = site.get_arg(site.node.this), site.node.expressions, None
-    require(isinstance(first, exp.Literal))
-    if first.is_string:
-        require(e.type.kind == "string")
-        literal = TypedSql("", types.STRING, value="")
-        collation = common_collation(e, literal, "=", connection_collation(site.translator.builder))
-    else:
-        require(e.type.kind in ("int", "uint") and not e.type.is_year and first.this.isdecimal())
-    return tree.InList(types.BOOL, (get_bound(e),), collation=collation, list_index=first.meta["param"])
-
-
-def _quantify(site: Site, operator: str) -> Expr:
-    """Bind ``left operator ANY (query)`` as a search for a row for which the comparison is true, or else NULL."""
-    ((query, columns),), builder = site.queries, site.translator.builder
-
-    def select_where(*, is_unknown: bool) -> tuple[Select, Expr]:
-        source = DerivedSource("", query, len(columns))
-        sides = [replace(column) for column in columns]
-        for position, side in enumerate(sides):
-            side.bound = ColumnRef(side.type, source=source, position=position)
-        test = compare_rows(builder, operator, list(zip(site.args, sides, strict=True)))
-        return Select(sources=source, where=(is_null(test) if is_unknown else test,)), test
-
-    matches, test = select_where(is_unknown=False)
-    exists: Expr = tree.Exists(types.BOOL, query=matches)
-    result, has_plain_subject = exists, isinstance(test, tree.Comparison) and test.operands[0] is site.values[0]
-    if not _are_never_null([*site.values, *(query.items if isinstance(query, Select) else (constant(None),))], site):
-        is_unknown: Expr = tree.Exists(types.BOOL, query=select_where(is_unknown=True)[0])
-        if has_plain_subject:
-            # Unless the subject is NULL, an index can find the subquery's NULLs.
-            rows, nulls = select_where(is_unknown=False)
-            has_null = tree.Exists(types.BOOL, query=replace(rows, where=(is_null(nulls.operands[1]),)))
-            is_unknown = tree.Case(types.BOOL, (is_null(site.values[0]), is_unknown, has_null))
-        result = tree.Case(types.BOOL, (exists, constant(1), is_unknown, constant(None), constant(0)))
-    operands = share(site.values, result), share(site.values, exists)
-    if operator != "=" or not isinstance(test, tree.Comparison) or not has_plain_subject:
-        return operands[0]
-    values = Select(sources=matches.sources, items=test.operands[1:])
-    return tree.InQuery(types.BOOL, operands, subject=test.operands[0], values=values, collation=test.collation)
-
-
-def _are_never_null(values: Sequence[Expr], site: Site) -> bool:
-    if site.translator.builder.has_null_rows:
-        return False
-    columns = [resolve(value, {}) for value in values]
-    return all(
-        isinstance(one, tree.Parameter)
-        or (
-            isinstance(one, ColumnRef)
-            and isinstance(one.source, tree.TableSource)
-            and not one.source.table.columns[one.position].nullable
-        )
-        for one in columns
-    )
-
-
-def bind_like(site: Site) -> Expr:
-    node, escape = site.node, "\\"
-    if isinstance(node, exp.Escape):
-        escape, node = site.translator.constant(site.get_arg(node.expression)), node.this
-        require(isinstance(escape, str))
-    e, pattern = operators.adopt_character_set(site.get_arg(node.this), site.get_arg(node.expression))
-    kinds = {e.type.kind, pattern.type.kind}
-    require("bit" not in kinds)
-    result = (_match_bytes if "binary" in kinds else _match_text)(site, e, pattern, escape)
-    return logic("not", result) if node.args.get("negate") else result
-
-
-def _match_text(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr:
-    collation = operators.collation_of(search_operand(e), pattern) or connection_collation(site.translator.builder)
-    operands, fallback = (to_text(get_operand(e)), to_text(get_operand(pattern))), udf("my_like_in", escape, collation)
-    opcode = make_opcode("string", "like", is_ci(collation))
-    if len(escape) == 1 and escape in _PLAIN_ESCAPES:
-        operands = operands[0], call(operands[1].type, {"string": "like_escape"}, operands[1], constant(escape))
-        escape, fallback = "\\", udf("my_like_in", "\\", collation)
-    if escape != "\\" or is_language_collation(collation) or collation.partition("_")[0] not in _PREFIX_CHARSETS:
-        return tree.PythonCall(types.BOOL, operands, function=fallback)
-    if e.origin is not None and _can_search_prefix(site, collation, e, operands[1]):
-        return tree.PrefixMatch(types.BOOL, operands, opcode=opcode, fallback=fallback, collation=collation)
-    return call(types.BOOL, opcode, *operands, fallback=fallback)
-
-
-def _match_bytes(site: Site, e: TypedSql, pattern: TypedSql, escape: str) -> Expr:
-    operands, fallback = (to_bytes(get_operand(e)), to_bytes(get_operand(pattern))), udf("my_like_bytes", escape)
-    if escape != "\\":
-        return tree.PythonCall(types.BOOL, operands, function=fallback)
-    opcode, collation = make_opcode("string", "like_bytes"), e.type.collation
-    if e.type.kind == "binary" and e.origin is not None and _can_search_prefix(site, "binary", e, operands[1]):
-        return tree.PrefixMatch(types.BOOL, operands, opcode=opcode, fallback=fallback, collation=None)
-    result = call(types.BOOL, opcode, *operands, fallback=fallback)
-    # Django's `startswith` is LIKE BINARY. The rows with these first bytes have the same prefix in every collation.
-    text = operands[1]
-    while isinstance(text, tree.Relabel):
-        text = text.operands[0]
-    if isinstance(text, tree.Cast) and text.opcode == {"convert": "bytes"}:
-        text = text.operands[0]
-        is_plain = e.type.kind == "string" and e.type.byte_codec is None and not is_language_collation(collation)
-        if is_plain and collation and e.origin is not None and _can_search_prefix(site, collation, e, text):
-            encode = python(lambda value, given: like_bytes(value.encode(), given.encode(), escape))
-            return tree.PrefixMatch(
-                types.BOOL, (get_bound(e), text), opcode=opcode, fallback=encode, collation=collation
-            )
-    return result
-
-
-def _can_search_prefix(site: Site, collation: str, e: TypedSql, pattern: Expr) -> bool:
-    """Return True if the column has an index and the pattern has a prefix, on which the plan then depends."""
-    table, has_one_level = (
-        e.origin.relation and e.origin.relation.table,
-        is_ci(collation) and not is_accent_sensitive(collation),
-    )
-    if not (has_one_level or is_binary_collation(collation)):
-        return False
-    if table is not None and all(e.origin.column.name not in index.columns for index in table.indexes):
-        return False
-    while isinstance(pattern, tree.Call | tree.Relabel) and pattern.operands:
-        pattern = pattern.operands[0]
-    plan_ctx = site.translator.builder.plan_ctx
-    if isinstance(pattern, tree.Parameter):
-        plan_ctx.sized_params.add(pattern.index)
-        return not str(plan_ctx.params[pattern.index]).startswith(("%", "_"))
-    return not (isinstance(pattern, tree.Constant) and str(pattern.value).startswith(("%", "_")))
-
-
-def bind_exists(site: Site) -> Expr:
-    return tree.Exists(types.BOOL, query=site.queries[0][0])
-
-
-def bind_scalar_subquery(site: Site) -> Expr:
-    require(not any(node.meta.get("ignore") for node in site.node.find_all(exp.Select)))
-    return tree.Scalar(site.type, query=site.queries[0][0])
+    tests = [tuple(compare(context, "=", *pair, is_listed=len(rows) > 1) for pair in row) for row in rows]
+    return share(e.values[: e.width], tree.Or(types.BOOL, tuple(tree.And(types.BOOL, test) for test in tests)))

@@ -1,35 +1,116 @@
-"""Binds the user variables that change while a statement runs. As in MySQL, each keeps the type that it had before."""
+"""Binds user variables, system variables, and other values that come from outside a query."""
 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from functools import partial
 from typing import Any
 
+from sqlglot import exp
+
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.operations.literals import bind_constant, bind_number
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.stateful import OUTER_VALUE
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, SessionValue, SuppliedValue, get_row_form
+from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
-from aurora_mysql.sql.lower.duckdb.literals import format_variable
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
 
+#: The digits before the point of a DECIMAL user variable whose value is not known yet.
+_VARIABLE_DIGITS = 20
 
-def bind_read(name: str, t: SqlType, *, is_stateful: bool) -> Expr:
+
+def bind_session_value(
+    operation: str, read: SessionSource, t: SqlType, *, is_long: bool = False, args: Sequence[BoundExpr] = ()
+) -> SessionValue:
+    """Bind the value that `read` returns in each execution."""
+    e = SessionValue(operation, t, args, read=read, is_long=is_long, has_literals=t.kind == "string")
+    function = PythonFunction(lambda run: read(run.ctx, run.tx))
+    if operation in ("found_rows", "last_insert_id") and not args:
+        e.row_form = tree.Call(t, opcode={"session": operation}, fallback=function)
+    else:
+        e.row_form = tree.PythonCall(t, function=function)
+    return e
+
+
+def _bind_variable(binder: Binder, operation: str, value: Any, read: SessionSource) -> BoundExpr:
+    """Bind a variable with the type of its current `value`."""
+    if value is None:
+        return bind_constant(types.NULL, None)
+    if isinstance(value, int) and not -(2**63) <= value < 2**64:
+        value = Decimal(value)
+    if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
+        e = bind_number(binder, f"{value:f}")
+        e.operation = operation
+        return e
+    t = value_type(value)
+    return bind_session_value(operation, read, t, is_long=t.textual)
+
+
+@binds(exp.SessionParameter)
+def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) -> BoundExpr:
+    variables, name = binder.context.plan_ctx.services.variables, node.name.lower()
+    level = None if node.args.get("kind") is None else str(node.args["kind"]).lower().replace("local", "session")
+    value = variables.get(name, binder.context.plan_ctx.ctx, level)
+    if value is None or not variables.has_stable_type(name):
+        binder.context.cacheable = False
+    return _bind_variable(binder, node.key, value, lambda ctx, tx: variables.get(name, ctx, level))
+
+
+@binds(exp.Parameter)
+def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundExpr:
+    """Bind ``@name``. As in MySQL, a variable that the statement assigns keeps the type that it had before."""
+    plan_ctx, name = binder.context.plan_ctx, node.name.lower()
+    value, binder.context.cacheable = plan_ctx.ctx.user_variables.get(name), False
+    if name not in plan_ctx.assigned_variables:
+        return _bind_variable(binder, node.key, value, lambda ctx, tx: ctx.user_variables.get(name))
+    t = value_type(value)
+    text_type = t if t.kind == "binary" else types.STRING
+    e: BoundExpr = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
+    if t.numeric:
+        e = ChangingNumber(
+            node.key, types.decimal(_VARIABLE_DIGITS + t.scale, t.scale) if t.kind == "decimal" else t, (e,)
+        )
+    e.row_form = _make_read(name, e.type, is_stateful=binder.state is not None and name in binder.state.variables)
+    return e
+
+
+@binds(exp.Placeholder)
+def _bind_outer_value(_: Binder, node: exp.Placeholder, __: Scope) -> BoundExpr:
+    """Bind a value from the row of a stateful statement, in a subquery that runs by itself."""
+    if OUTER_VALUE not in node.meta:
+        raise unsupported(node.sql(dialect="mysql")[:64])
+    e: SuppliedValue = node.meta[OUTER_VALUE]
+    return replace(e, row_form=tree.PythonCall(e.type, function=PythonFunction(lambda run: run.params[e.index])))
+
+
+def _read(name: str, t: SqlType, ctx: SessionContext, _: object) -> Value:
+    value = ctx.user_variables.get(name)
+    return None if value is None else _CONVERTERS.get(t.kind, format_variable)(value)
+
+
+def _make_read(name: str, t: SqlType, *, is_stateful: bool) -> Expr:
     """Read a variable as a value of type `t`. It `is_stateful` if it may change from one row to the next."""
-    convert = _CONVERTERS.get(t.kind, format_variable)
-
-    def read(run: Run) -> Value:
-        value = run.ctx.user_variables.get(name)
-        return None if value is None else convert(value)
-
     exact = types.decimal(types.MAX_DIGITS, 0) if t.integral else t
-    value = tree.PythonCall(exact, function=PythonFunction(read), is_stateful=is_stateful)
+    value = tree.PythonCall(
+        exact, function=PythonFunction(lambda run: _read(name, t, run.ctx, None)), is_stateful=is_stateful
+    )
     return (
         tree.RoundedVariable(t, (value,), opcode={"convert": "int" if t.kind == "int" else "number"})
         if t.integral
@@ -37,16 +118,16 @@ def bind_read(name: str, t: SqlType, *, is_stateful: bool) -> Expr:
     )
 
 
-def to_unrounded(value: Expr) -> Expr:
-    """Return `value` for an operation that is not on integers, and so sees all digits that a variable has gained."""
-    inner = value
-    while isinstance(inner, tree.Relabel):
-        inner = inner.operands[0]
-    return inner.operands[0] if isinstance(inner, tree.RoundedVariable) else value
-
-
-def bind_assignment(name: str, value: Expr, t: SqlType) -> Expr:
-    return tree.PythonCall(t, (value,), function=PythonFunction(partial(_assign, name, t)), is_stateful=True)
+@binds(exp.PropertyEQ)
+def _bind_assignment(binder: Binder, node: exp.PropertyEQ, scope: Scope) -> BoundExpr:
+    if not isinstance(node.this, exp.Parameter):
+        raise mysql_error(1064, ":=", 1)
+    binder.context.has_assignment, binder.context.cacheable = True, False
+    e = binder.bind(node.expression, scope)
+    t = e.type.without_declaration()
+    assign = PythonFunction(partial(_assign, node.this.name.lower(), t))
+    value = tree.PythonCall(t, (get_row_form(e),), function=assign, is_stateful=True)
+    return BoundExpr("propertyeq", t, (e,), row_form=value)
 
 
 def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:

@@ -12,6 +12,7 @@ from typing import Any, Generic, Protocol, TypeVar
 
 from aurora_mysql.catalog.model import Catalog, Column, Table
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
@@ -190,6 +191,8 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
             seen.add(key)
             if kind is str or kind is int:
                 size_bytes += referent.__sizeof__()  # This is much faster than sys.getsizeof.
+            elif kind is DeferredQuery:
+                size_bytes += referent.size_bytes
             elif not _is_shared(referent.__class__):
                 size_bytes += sys.getsizeof(referent)
                 if gc.is_tracked(referent):

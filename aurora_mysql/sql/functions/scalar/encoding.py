@@ -7,33 +7,21 @@ import binascii
 import hashlib
 import os
 import zlib
-from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
 from aurora_mysql.sql.functions.registry import (
-    FUNCTIONS,
-    Function,
     Volatility,
     builtin,
+    declare,
     first_length,
-    in_duckdb,
     unbounded_length,
 )
-from aurora_mysql.sql.lower.duckdb.expression import (
-    TypedSql,
-    as_blob,
-    as_integer,
-    as_string,
-    as_unsigned,
-    evaluate_once,
-)
-from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf import size_guard
 from aurora_mysql.sql.udf.registry import udf
@@ -72,28 +60,9 @@ def crc32(data: bytes) -> int:
     return zlib.crc32(data)
 
 
-@builtin(
-    "hex",
-    args=(BYTES,),
-    returns=types.STRING,
-    max_length=lambda lengths, counts: 8 * lengths[0],
-    has_udf=False,
-)
+@builtin("hex", args=(BYTES,), returns=types.STRING, max_length=lambda lengths, counts: 8 * lengths[0], has_udf=False)
 def hex_(data: bytes) -> str:
     return data.hex().upper()
-
-
-@hex_.duckdb
-def _hex_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    if args[0].type.numeric:
-        number = args[0] if args[0].type.integral else TypedSql(as_integer(args[0]), types.INT)
-        return f"hex({as_unsigned(number)})"
-
-    def guarded(data: str) -> str:
-        size = f"octet_length({data}) * 2"
-        return guard_packet_size("hex", size, size, f"hex({data})")
-
-    return evaluate_once(as_blob(args[0]), guarded)
 
 
 @udf("my_hex_number", ["DOUBLE"], "VARCHAR")
@@ -104,7 +73,7 @@ def _hex_of_double(value: float) -> str:
     return f"{int(value + (0.5 if value > 0 else -0.5)) % 2**64:X}"
 
 
-@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length)
+@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length, opcode={"string": "unhex"})
 def unhex(digits: str) -> bytes | None:
     try:
         return binascii.unhexlify("0" * (len(digits) % 2) + digits)
@@ -172,23 +141,9 @@ def random_bytes(length: int) -> bytes:
     return os.urandom(length)
 
 
-def _encryption_mode_sql(translator: ExpressionTranslator, _: Sequence[TypedSql]) -> str:
-    return f"CAST({translator.builder.param(lambda ctx, tx: ctx.settings.block_encryption_mode)} AS VARCHAR)"
-
-
-def _aes(name: str) -> Callable[[Callable[..., Any]], Function]:
-    def check_arguments(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-        if len(args) > 3:
-            raise unsupported("key derivation functions")
-        plan_ctx = translator.builder.plan_ctx
-        mode = plan_ctx.settings.block_encryption_mode
-        if len(args) < 3 and not mode.endswith("-ecb"):
-            raise mysql_error(1582, name)
-        # ECB ignores the vector, even if it is NULL.
-        return FUNCTIONS[name].udf_call(translator, args[:2]) if mode.endswith("-ecb") else None
-
-    args = (BYTES, BYTES, BYTES, Implicit("VARCHAR", _encryption_mode_sql))
-    return builtin(name, args=args, max_args=6, returns=types.BINARY, duckdb_hook=check_arguments)
+#: The value of block_encryption_mode.
+ENCRYPTION_MODE = Implicit("VARCHAR")
+_aes = partial(builtin, args=(BYTES, BYTES, BYTES, ENCRYPTION_MODE), max_args=6, returns=types.BINARY)
 
 
 def _cipher(key: bytes, vector: bytes, mode: str, function: str) -> Cipher[Any]:
@@ -219,7 +174,12 @@ def aes_decrypt(data: bytes, key: bytes, vector: bytes = b"", mode: str = "aes-1
         return None
 
 
-@in_duckdb("load_file", arity=1, returns=types.BINARY, max_length=unbounded_length, volatility=Volatility.STABLE)
-def load_file(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    # MySQL returns NULL for a file that may not be read, and no file may be read here.
-    return f"CASE WHEN {as_string(args[0])} IS NULL THEN NULL ELSE CAST(NULL AS BLOB) END"
+# MySQL returns NULL for a file that may not be read, and no file may be read here.
+declare(
+    "load_file",
+    args=(STRING,),
+    returns=types.BINARY,
+    max_length=unbounded_length,
+    volatility=Volatility.STABLE,
+    sql="CASE WHEN {0} IS NULL THEN NULL ELSE CAST(NULL AS BLOB) END",
+)

@@ -7,19 +7,11 @@ from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
-from aurora_mysql.sql.functions.registry import builtin, in_duckdb, string_like, unbounded_length
-from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
-    TypedSql,
-    as_double,
-    as_integer,
-    as_number,
-    as_string,
-    as_unsigned,
-)
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.functions.registry import builtin, declare, string_like, unbounded_length
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, find_locale, get_locale
 from aurora_mysql.sql.udf.registry import udf
@@ -28,17 +20,18 @@ from aurora_mysql.sql.udf.size_guard import is_too_long
 _DIGITS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
 
-def _numeral_sql(arg: TypedSql) -> str:
-    is_bits = arg.type.kind == "bit" or (arg.type.kind == "binary" and arg.is_literal)
-    return as_string(as_number(arg) if is_bits else arg)
-
-
 #: A number as its decimal digits, or any other value as a string. Unlike with `STRING`, a BIT value or a hexadecimal
 #: literal is a number.
-_NUMERAL = Parameter("VARCHAR", _numeral_sql)
+NUMERAL = Parameter("VARCHAR")
 
 
-@builtin("conv", args=(_NUMERAL, INT, INT), returns=types.STRING, max_length=65)
+@builtin(
+    "conv",
+    args=(NUMERAL, INT, INT),
+    returns=types.STRING,
+    max_length=65,
+    body_applies=lambda args: args[0].type.kind not in ("binary", "bit"),
+)
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     """Convert between bases, in 64 bits. A negative `to_base` makes the result signed."""
     source, target = abs(from_base), abs(to_base)
@@ -64,26 +57,18 @@ def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     return sign + (digits or "0")
 
 
-@conv.duckdb
-def _conv_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    if args[0].type.kind != "bit" and not (args[0].type.kind == "binary" and args[0].is_literal):
-        return None
-    # Bits have no digits to read, so the first base only has to be valid.
-    numeral, from_base, to_base = conv.coerce(args)
-    return f"my_conv({numeral}, CASE WHEN abs(CAST({from_base} AS HUGEINT)) BETWEEN 2 AND 36 THEN 10 END, {to_base})"
+declare("bin", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_conv({0}, 10, 2)")
+declare("oct", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_conv({0}, 10, 8)")
 
 
-@in_duckdb("bin", arity=1, returns=types.STRING, max_length=65)
-def bin_(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    return f"bin({as_unsigned(args[0])})" if args[0].type.integral else f"my_conv({_NUMERAL.to_sql(args[0])}, 10, 2)"
+def _is_plain_format(args: Sequence[BoundExpr]) -> bool:
+    """Return True if the first argument's text is already its number, and there is no locale to check."""
+    t, scale = args[0].type, args[0].branch_scale
+    is_exact = t.kind == "bool" or (derive_number_type(args[0]) == t and t.kind != "double")
+    return is_exact and len(args) == 2 and not (scale and scale.is_shown)
 
 
-@in_duckdb("oct", arity=1, returns=types.STRING, max_length=65)
-def oct_(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    return f"my_conv({_NUMERAL.to_sql(args[0])}, 10, 8)"
-
-
-@builtin("format", args=(STRING, INT, STRING), returns=types.STRING)
+@builtin("format", args=(STRING, INT, STRING), returns=types.STRING, body_applies=_is_plain_format)
 def format_(numeral: str, decimals: int, locale: str = "en_US") -> str:
     with localcontext() as exact:
         exact.prec = 400
@@ -98,19 +83,6 @@ def known_locale(name: str, session: int) -> str:
         return name
     conversion_warning(session, 1649, mysql_error(1649, name).message)
     return DEFAULT_LOCALE
-
-
-@format_.duckdb
-def _format_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    value, text = as_number(args[0]), args[0].branch_text
-    is_exact = args[0].type.kind == "bool" or (value.type == args[0].type and value.type.kind != "double")
-    if is_exact and len(args) == 2 and not (text and text.shown):
-        return None  # the argument's text is already its number, so the Python body needs no preparation
-    if value.type.kind in ("double", "float"):
-        # A DOUBLE is rounded half to even first: 0.25 becomes 0.2.
-        value = TypedSql(f"my_round_double({as_double(value)}, greatest({as_integer(args[1])}, 0), TRUE)", types.DOUBLE)
-    locales = [TypedSql(f"my_known_locale(COALESCE({as_string(a)}, 'NULL'), {WARN})", types.STRING) for a in args[2:]]
-    return format_.udf_call(translator, [value, args[1], *locales])
 
 
 @builtin(

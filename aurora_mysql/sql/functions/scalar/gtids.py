@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Awaitable, Callable
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.binlog.wire import BinlogError
@@ -14,14 +13,12 @@ from aurora_mysql.sql.context.replica_control import parse_file_number
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.parameters import STRING
-from aurora_mysql.sql.functions.registry import Volatility, builtin, in_duckdb
+from aurora_mysql.sql.functions.registry import builtin
 from aurora_mysql.sql.functions.row_calls import sleep
-from aurora_mysql.sql.functions.scalar.information import translate_session_call
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.parameters import string_double
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.functions.scalar.information import declare_session_call
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.literals import string_double
 
 _POLL_S = 0.01
 
@@ -84,12 +81,5 @@ async def _wait_for_position(
     return moves
 
 
-def _register_wait(wait: Callable[..., Awaitable[int | None]], arity: tuple[int, int], *names: str) -> None:
-    @in_duckdb(*names, arity=arity, returns=types.INT, volatility=Volatility.VOLATILE)
-    def translate(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
-        services = translator.builder.plan_ctx.services
-        return translate_session_call(translator, lambda _, ctx, values: wait(services, ctx, *values), args)
-
-
-_register_wait(_wait_for_gtids, (1, 2), "wait_for_executed_gtid_set")
-_register_wait(_wait_for_position, (2, 4), "source_pos_wait", "master_pos_wait")
+declare_session_call(_wait_for_gtids, (1, 2), "wait_for_executed_gtid_set")
+declare_session_call(_wait_for_position, (2, 4), "source_pos_wait", "master_pos_wait")

@@ -11,20 +11,14 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.timestamp_default import local_default
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access.privileges import accounts_of
 from aurora_mysql.sql.context import named_locks
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.functions.registry import UNLIMITED, Volatility, builtin, in_duckdb, special
-from aurora_mysql.sql.functions.row_calls import session_row_call, sleep
-from aurora_mysql.sql.lower.duckdb.builder import SessionCall
-from aurora_mysql.sql.lower.duckdb.casts import cast_to
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_integer, as_unsigned
-from aurora_mysql.sql.lower.duckdb.parameters import string_double
-from aurora_mysql.sql.lower.duckdb.scope import Scope
-from aurora_mysql.sql.lower.duckdb.short_circuit import referenced_tables
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.functions.parameters import ANY
+from aurora_mysql.sql.functions.registry import FIRST, UNLIMITED, Volatility, builtin, declare, special
 from aurora_mysql.sql.parse.ddl.printer import quote_account
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF
 from aurora_mysql.sql.parse.parser import parse_one_mysql
@@ -34,6 +28,10 @@ from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Given the plan's context, returns the function that reads a value from a session.
 _Reader = Callable[[PlanContext], Callable[[SessionContext], Value]]
+#: The functions without arguments, by name. The flag marks a string with the coercibility of a system constant.
+SESSION_VALUES: dict[str, tuple[_Reader, bool]] = {}
+#: The functions that may block, by name. Each takes the services, the session and the arguments.
+SESSION_CALLS: dict[str, Callable[..., Awaitable[Any]]] = {}
 
 
 def _session_value(
@@ -45,13 +43,8 @@ def _session_value(
     **properties: Any,
 ) -> None:
     """Register a function without arguments. `system`: its string has the coercibility of a system constant."""
-
-    @in_duckdb(*names, arity=0, volatility=volatility, **properties)
-    def function(translator: ExpressionTranslator, _: list[TypedSql]) -> TypedSql:
-        read = reader(translator.builder.plan_ctx)
-        e = translator.builder.bind_session_value(lambda ctx, tx: read(ctx), t)
-        e.is_system_constant = system
-        return e
+    declare(*names, arity=0, returns=t, volatility=volatility, **properties)
+    SESSION_VALUES[names[0]] = reader, system
 
 
 def _session(read: Callable[[SessionContext], Value]) -> _Reader:
@@ -101,31 +94,15 @@ def uuid_short() -> int:
     return int.from_bytes(os.urandom(8), "big") >> 1
 
 
-@in_duckdb("roles_graphml", arity=0, volatility=Volatility.STABLE)
-def roles_graphml(_: ExpressionTranslator, __: list[TypedSql]) -> str:
-    raise unsupported("ROLES_GRAPHML")
-
-
-@in_duckdb(
+declare("roles_graphml", arity=0, volatility=Volatility.STABLE)
+declare("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True)
+declare(
     "last_insert_id",
     arity=(0, 1),
     returns=types.UINT,
+    pins=FIRST,
     volatility=lambda count: Volatility.VOLATILE if count else Volatility.SESSION_STATE,
 )
-def last_insert_id(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
-    """With an argument, return it and store it as if it had been generated."""
-    if not args:
-        return translator.builder.bind_session_value(lambda ctx, tx: ctx.last_insert_id, types.UINT)
-    value = translator.constant(args[0])
-    if isinstance(value, int):
-        return translator.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT)
-
-    async def store(_: Any, ctx: SessionContext, values: list[Any]) -> int | None:
-        store_insert_id(ctx, values[0])
-        return values[0]  # type: ignore[no-any-return]
-
-    number = TypedSql(as_integer(args[0]), types.INT)
-    return as_unsigned(TypedSql(session_row_call(translator.builder, store, [number]), types.INT))
 
 
 def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
@@ -134,55 +111,25 @@ def store_insert_id(ctx: SessionContext, value: int | None) -> int | None:
     return None if value is None else ctx.last_insert_id
 
 
-_action = partial(in_duckdb, returns=types.INT, volatility=Volatility.VOLATILE)
-_action("benchmark", arity=2)(lambda translator, args: "CAST(0 AS BIGINT)")
+_action = partial(declare, returns=types.INT, volatility=Volatility.VOLATILE)
+_action("benchmark", arity=2, args=(ANY, ANY), sql="CAST(0 AS BIGINT)")
+_action("sleep", arity=1, pins=FIRST)
 
 
-async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
-    if values[0] is None or values[0] < 0:
-        raise mysql_error(1210, "sleep")
-    await sleep(ctx, values[0], alone=False)
-    return 0
-
-
-@_action("sleep", arity=1)
-def _translate_sleep(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    seconds = translator.constant(args[0])
-    if not args[0].is_literal or isinstance(seconds, bytes):
-        return session_row_call(translator.builder, _sleep_for_row, [TypedSql(as_double(args[0]), types.DOUBLE)])
-    if isinstance(seconds, str):
-        seconds = string_double(seconds)
-    if seconds is None or float(seconds) < 0:
-        raise mysql_error(1210, "sleep")
-    translator.builder.sleeps.append(float(seconds))
-    return "CAST(0 AS BIGINT)"
-
-
-def translate_session_call(
-    translator: ExpressionTranslator,
-    run: Callable[[Any, SessionContext, list[Any]], Awaitable[Any]],
-    args: list[TypedSql],
-) -> str | TypedSql:
-    """Return SQL for the integer result of `run`. It runs once before the query, unless it depends on the row."""
-    builder, arguments = translator.builder, [translator.expand_shared(arg.sql) for arg in args]
-    if any(map(referenced_tables, arguments)):
-        return session_row_call(builder, run, args)
-    builder.calls.append(
-        call := SessionCall(len(builder.calls), run, [builder.finish(f"SELECT {sql}") for sql in arguments])
-    )
-    return builder.bind_session_value(call.read_result, types.INT)
+def declare_session_call(run: Callable[..., Awaitable[Any]], arity: int | tuple[int, int], *names: str) -> None:
+    """Register `run(services, ctx, *arguments)`, which returns an integer."""
+    _action(*names, arity=arity)
+    SESSION_CALLS[names[0]] = run
 
 
 def _lock_function(name: str, arity: int, call: Callable[..., Any]) -> None:
     """Register `call(engine, ctx, *arguments)`."""
 
-    async def run(engine: Any, ctx: SessionContext, values: list[Any]) -> Any:
-        result = call(engine, ctx, *values)
+    async def run(services: InstanceServices, ctx: SessionContext, *values: Value) -> Any:
+        result = call(services.engine, ctx, *values)
         return await result if isinstance(result, Awaitable) else result
 
-    @_action(name, arity=arity)
-    def function(translator: ExpressionTranslator, args: list[TypedSql]) -> str | TypedSql:
-        return translate_session_call(translator, run, args)
+    declare_session_call(run, arity, name)
 
 
 _lock_function("get_lock", 2, named_locks.get_lock)
@@ -190,18 +137,7 @@ _lock_function("release_lock", 1, named_locks.release_lock)
 _lock_function("release_all_locks", 0, named_locks.release_all_locks)
 _lock_function("is_free_lock", 1, lambda engine, ctx, name: named_locks.is_free_lock(engine, name))
 _lock_function("is_used_lock", 1, lambda engine, ctx, name: named_locks.is_used_lock(engine, name))
-
-
-@special("default", DEFAULT_OF.lower())
-def default(translator: ExpressionTranslator, node: exp.Anonymous, scope: Scope) -> TypedSql:
-    if len(node.expressions) != 1 or not isinstance(node.expressions[0], exp.Column):
-        raise mysql_error(1064, "DEFAULT", 1)
-    reference = translator.expr(node.expressions[0], scope)
-    column = None if reference.origin is None else reference.origin.column
-    if column is None:
-        raise mysql_error(1364, node.expressions[0].name)
-    value = translator.expr(default_of(column), Scope())
-    return TypedSql(f"CAST({cast_to(value, reference.type)} AS {types.duckdb_type(reference.type)})", reference.type)
+special("default", DEFAULT_OF.lower())
 
 
 def default_of(column: Column) -> exp.Expression:
@@ -226,9 +162,3 @@ def with_defaults(node: exp.Expression, table: Table) -> exp.Expression:
         return call if column is None else default_of(column)
 
     return node.transform(substitute) if node.find(exp.Anonymous) is not None else node
-
-
-@in_duckdb("values", arity=(0, UNLIMITED), volatility=Volatility.STABLE, passes_argument=True)
-def values(_: ExpressionTranslator, __: list[TypedSql]) -> str:
-    """Refuse VALUES() outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
-    raise mysql_error(1064, "", 1)

@@ -12,16 +12,9 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import builtin, in_duckdb, special
-from aurora_mysql.sql.lower.duckdb import duckdb_forms
-from aurora_mysql.sql.lower.duckdb.casts import cast
-from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_document, as_string, evaluate_once
-from aurora_mysql.sql.lower.duckdb.scope import Scope
-from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
+from aurora_mysql.sql.functions.registry import builtin, declare, special, unbounded_length
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -41,7 +34,7 @@ from aurora_mysql.sql.udf.like import like
 from aurora_mysql.sql.udf.registry import udf
 
 #: Strings that come out of JSON compare by code point, except with a column of another collation.
-_JSON_STRING = SqlType("string", collation="utf8mb4_bin", coercible=True)
+JSON_STRING = SqlType("string", collation="utf8mb4_bin", coercible=True)
 
 #: Registers a function that returns a document and receives NULL arguments.
 _document_function = partial(builtin, returns=types.JSON, handles_null=True)
@@ -70,12 +63,14 @@ def json_array(*values: str | None) -> str:
     return dump_json([_load_value(value) for value in values])
 
 
-# DuckDB can't call a variadic UDF without arguments.
-json_object.duckdb(lambda translator, args: None if args else "'{}'")
-json_array.duckdb(lambda translator, args: None if args else "'[]'")
-
-
-@builtin("json_extract", args=(DOCUMENT,), rest=(STRING,), min_args=2, returns=types.JSON)
+@builtin(
+    "json_extract",
+    args=(DOCUMENT,),
+    rest=(STRING,),
+    min_args=2,
+    returns=types.JSON,
+    pins=lambda args: args[1:] if len(args) == 2 and args[0].type.kind == "json" else (),
+)
 def json_extract(document: str, *paths: str) -> str | None:
     root = parse_argument(document, 1, "json_extract")
     matches = [match for path in paths for match in find(root, path)]
@@ -84,15 +79,7 @@ def json_extract(document: str, *paths: str) -> str | None:
     return dump_json(matches if len(paths) > 1 or has_wildcard(paths[0]) else matches[0])
 
 
-@json_extract.duckdb
-def _json_extract_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    fallback = json_extract.udf_call(translator, args)
-    if len(args) > 2 or args[0].type.kind != "json" or not args[1].is_literal:
-        return fallback
-    return duckdb_forms.json_member(args[0].sql, translator.constant(args[1]), fallback)
-
-
-@builtin("json_unquote", args=(STRING,), returns=_JSON_STRING)
+@builtin("json_unquote", args=(STRING,), returns=JSON_STRING)
 def json_unquote(value: str) -> str:
     if len(value) < 2 or value[0] != '"' or value[-1] != '"':
         return value
@@ -102,24 +89,8 @@ def json_unquote(value: str) -> str:
         raise mysql_error(3141, 1, "json_unquote", error.msg, error.pos, "") from None
 
 
-json_unquote.duckdb(lambda translator, args: duckdb_forms.json_unquote(as_string(args[0])))
-
-
-@in_duckdb("json_value", arity=2, returns=_JSON_STRING)
-def json_value(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    # JSON's null becomes SQL's NULL.
-    return duckdb_forms.json_unquote(f"NULLIF({duckdb_forms.json_text(_only_match_sql(translator, args))}, 'null')")
-
-
-def _may_match_several(translator: ExpressionTranslator, path: TypedSql) -> bool:
-    return not path.is_literal or any(mark in str(translator.constant(path)) for mark in ("*", "to "))
-
-
-def _only_match_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    """Return the value that a path matches in a document, or NULL if it matches none or several."""
-    if not _may_match_several(translator, args[1]):
-        return _json_extract_sql(translator, args)
-    return f"my_json_only_match({as_document(args[0])}, {as_string(args[1])})"
+declare("json_value", arity=2, returns=JSON_STRING, pins=slice(1, 2))
+special(WITH_CLAUSES, max_length=unbounded_length)
 
 
 @udf("my_json_only_match", ["VARCHAR", "VARCHAR"], "VARCHAR")
@@ -128,58 +99,10 @@ def _only_match(document: str, path: str) -> str | None:
     return dump_json(matches[0]) if len(matches) == 1 else None
 
 
-@special(WITH_CLAUSES)
-def json_value_with_clauses(translator: ExpressionTranslator, node: exp.Anonymous, scope: Scope) -> TypedSql:
-    """Translate JSON_VALUE with RETURNING, ON EMPTY and ON ERROR, which the grammar has turned into arguments."""
-    if len(node.expressions) != 5:
-        raise mysql_error(1582, "JSON_VALUE")
-    *arguments, returning, on_empty, on_error = node.expressions
-    translator.builder.pin_literals(returning)
-
-    def convert(value: TypedSql) -> TypedSql:
-        if isinstance(returning, exp.Cast):
-            return cast(translator, value, returning.to)
-        return TypedSql(as_string(value), _JSON_STRING)
-
-    def action(clause: exp.Expression, error: MySQLError) -> str:
-        return error_expression(error) if isinstance(clause, exp.Var) else convert(translator.expr(clause, scope)).sql
-
-    args = [translator.expr(argument, scope) for argument in arguments]
-    member, string = _only_match_sql(translator, args), json_value.call(translator, args)
-    result = convert(string)
-    result.sql = result.sql.replace(WARN, "0")  # A failed conversion triggers ON ERROR instead of a warning.
-    if result.type.kind == "json":
-        result, is_invalid = TypedSql(member, types.JSON), "FALSE"
-    elif result.type.textual:
-        is_invalid = f"length({as_string(result)}) < length({string.sql})"
-    else:
-        is_invalid = f"{string.sql} IS NOT NULL AND TRY_CAST({string.sql} AS {types.duckdb_type(result.type)}) IS NULL"
-    out_of_range = mysql_error(1690, types.result_type(result.type).name.upper(), "json_value")
-    several = ""
-    if _may_match_several(translator, args[1]):
-        has_several = f"{member} IS NULL AND {_json_extract_sql(translator, args)} IS NOT NULL"
-        several = f" WHEN {has_several} THEN {action(on_error, mysql_error(3967, 'json_value'))}"
-    return TypedSql(
-        f"CASE WHEN {args[0].sql} IS NULL THEN NULL{several}"
-        f" WHEN {member} IS NULL THEN {action(on_empty, mysql_error(3966, 'json_value'))}"
-        f" WHEN {is_invalid} THEN {action(on_error, out_of_range)} ELSE {result.sql} END",
-        result.type,
-    )
+builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode={"json": "quote"})(json_quote)
 
 
-@builtin("json_quote", args=(STRING,), returns=_JSON_STRING)(json_quote).duckdb
-def _json_quote_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    def quote(value: str) -> str:
-        quoted = f"CAST(to_json({value}) AS VARCHAR)"
-        # DuckDB escapes these control characters with upper-case hexadecimal digits.
-        has_control = f"regexp_matches({value}, '[\\x00-\\x07\\x0b\\x0e-\\x1f]')"
-        sql = f"CASE WHEN {has_control} THEN my_json_quote({value}) ELSE {quoted} END"
-        return guard_packet_size("json_quote", f"strlen({value}) * 2", f"strlen({quoted})", sql)
-
-    return evaluate_once(as_string(args[0]), quote)
-
-
-@builtin("json_valid", args=(STRING,), returns=types.BOOL)
+@builtin("json_valid", args=(STRING,), returns=types.BOOL, body_applies=lambda args: not args[0].type.numeric)
 def json_valid(document: str) -> bool:
     try:
         parse_json(document)
@@ -188,22 +111,12 @@ def json_valid(document: str) -> bool:
     return True
 
 
-json_valid.duckdb(lambda translator, args: "FALSE" if args[0].type.numeric else None)
-
-
 @builtin("json_length", args=(STRING, STRING), returns=types.INT)
 def json_length(document: str, path: str = "$") -> int | None:
     matches = find(parse_argument(document, 1, "json_length"), path)
     if not matches:
         return None
     return len(matches[0]) if isinstance(matches[0], dict | list) else 1
-
-
-@json_length.duckdb
-def _json_length_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    if len(args) > 1 or args[0].type.kind != "json":
-        return None
-    return duckdb_forms.json_length(args[0].sql, json_length.udf_call(translator, args))
 
 
 @builtin("json_depth", args=(STRING,), returns=types.INT)
@@ -228,7 +141,7 @@ _TYPE_NAMES = {
 }  # fmt: skip
 
 
-@builtin("json_type", args=(DOCUMENT,), returns=_JSON_STRING, max_length=17)
+@builtin("json_type", args=(DOCUMENT,), returns=JSON_STRING, max_length=17)
 def json_type(document: str) -> str:
     value = parse_argument(document, 1, "json_type")
     if isinstance(value, TaggedString):
@@ -236,7 +149,7 @@ def json_type(document: str) -> str:
     return "UNSIGNED INTEGER" if isinstance(value, int) and value >= 2**63 else _TYPE_NAMES[type(value)]
 
 
-@builtin("json_pretty", args=(DOCUMENT,), returns=_JSON_STRING)
+@builtin("json_pretty", args=(DOCUMENT,), returns=JSON_STRING)
 def json_pretty(document: str) -> str:
     return strip_tags(_indent(_sort_keys(parse_argument(document, 1, "json_pretty")), "\n"))
 

@@ -41,13 +41,10 @@ builtin("inet6_aton", args=(STRING,), returns=types.BINARY)(_pack_address)
 
 
 #: A binary string. Any other value, such as the text of an address, becomes NULL.
-_PACKED_ADDRESS = Parameter(
-    "BLOB",
-    lambda arg: arg.sql if arg.type.kind == "binary" else "CAST(NULL AS BLOB)",
-)
+PACKED_ADDRESS = Parameter("BLOB")
 
 
-@builtin("inet6_ntoa", args=(_PACKED_ADDRESS,), returns=types.STRING)
+@builtin("inet6_ntoa", args=(PACKED_ADDRESS,), returns=types.STRING)
 def inet6_ntoa(data: bytes) -> str | None:
     return str(ipaddress.ip_address(data)) if len(data) in (4, 16) else None
 
@@ -72,13 +69,7 @@ def is_ipv4_mapped(data: bytes) -> bool:
     return len(data) == 16 and data[:12] == bytes(10) + b"\xff\xff"
 
 
-@builtin(
-    "uuid",
-    returns=types.STRING,
-    max_length=36,
-    volatility=Volatility.VOLATILE,
-    sql="CAST(uuid() AS VARCHAR)",
-)
+@builtin("uuid", returns=types.STRING, max_length=36, volatility=Volatility.VOLATILE, sql="CAST(uuid() AS VARCHAR)")
 def uuid_() -> str:
     return str(uuid.uuid4())
 

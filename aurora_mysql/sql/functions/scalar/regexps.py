@@ -7,6 +7,7 @@ GIL and runs for as long as regexp_time_limit allows.
 
 from __future__ import annotations
 
+import math
 import re
 import sys
 from collections import Counter
@@ -19,12 +20,10 @@ import regex
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter, is_case_sensitive
+from aurora_mysql.sql.functions.parameters import INT, STRING, Implicit, Parameter
 from aurora_mysql.sql.functions.registry import SAME_STRING, Function, builtin, first_length, unbounded_length
-from aurora_mysql.sql.lower.duckdb import duckdb_forms
-from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION, SESSION, TypedSql, text_literal
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.diagnostics import end_if_killed
 from aurora_mysql.sql.udf.icu.pattern import translate_pattern
 from aurora_mysql.sql.udf.icu.replacement import count_literal_characters, list_inserted_groups, translate_replacement
@@ -88,12 +87,41 @@ def _compile_icu(pattern: str, flags: str) -> _Pattern:
     return _Pattern(compiled, len(_REPETITION.findall(pattern)) < 2 and not _REPEATED_GROUP.search(pattern))
 
 
+#: The regular expression syntax that means the same in DuckDB and ICU: characters, sets, groups, quantifiers.
+_PORTABLE_REGEX = re.compile(
+    r"""\^? (?: [A-Za-z0-9\ _@,:;=/%&#!~<>"'.|-] | \\[.*+?()|/@-] | \[\^?[A-Za-z0-9\ _@.,:;/%&#!+*-]+\] | \((?!\?) | \)
+        | (?<![*+?{(|^]) (?:[*+?] | \{[0-9]{1,2}(?:,[0-9]{0,2})?\}) )+ \$?""",
+    re.VERBOSE,
+)
+_LINE_ENDS = r"\n-\r\x{85}\x{2028}\x{2029}"
+_COUNTED = re.compile(r"(\)?)\{([0-9]+),?([0-9]*)\}")
+#: DuckDB refuses a pattern with more repetitions, and Python's parser one whose groups are nested much deeper.
+_MAX_REGEX_COPIES, _MAX_REGEX_GROUPS = 1000, 100
+
+
+def try_native_regex(pattern: str) -> str | None:
+    """Return `pattern` for DuckDB's regexp_matches, or None if it could match differently than in ICU."""
+    if not _PORTABLE_REGEX.fullmatch(pattern) or any(set_syntax in pattern for set_syntax in ("&&", "--", "[:")):
+        return None
+    counts = [(group, max(int(low), int(high or 0), 1)) for group, low, high in _COUNTED.findall(pattern)]
+    copies = math.prod(count for group, count in counts if group) * (sum(n for group, n in counts if not group) or 1)
+    if copies > _MAX_REGEX_COPIES or pattern.count("(") > _MAX_REGEX_GROUPS:
+        return None
+    try:
+        re.compile(pattern)
+    except re.error:
+        return None
+    # In ICU '.' matches no line end, and '$' also matches before a final one.
+    forms = {".": f"[^{_LINE_ENDS}]", "$": rf"(?:\r\n|[{_LINE_ENDS}])?\z"}
+    return re.sub(r"\\.|\[[^\]]*\]|[.$]", lambda term: forms.get(term[0], term[0]), pattern)
+
+
 def allow_old_syntax(tree: exp.Expr) -> None:
     """Mark the patterns in a table's stored expression, so that a table of an earlier release stays writable."""
     for call in list(tree.find_all(exp.RegexpLike, exp.Anonymous)):
         if isinstance(call, exp.RegexpLike):
             pattern = call.expression
-            if pattern.is_string and duckdb_forms.try_native_regex(pattern.name) and _is_icu_pattern(pattern.name):
+            if pattern.is_string and try_native_regex(pattern.name) and _is_icu_pattern(pattern.name):
                 continue  # DuckDB's own search is faster, and takes no mark.
         elif call.name.lower().startswith("regexp_") and len(call.expressions) > 1:
             pattern = call.expressions[1]
@@ -163,58 +191,15 @@ def _find_match(
     return _run_with_limit(compiled, value, limit, session, search)
 
 
-@dataclass(frozen=True, slots=True)
-class _TimeLimit:
-    """The parameter source for regexp_time_limit."""
-
-    variables: Any
-
-    def __call__(self, ctx: Any, _: Any) -> int:
-        limit: int = self.variables.get("regexp_time_limit", ctx)
-        return limit
-
-
-def _time_limit_sql(translator: ExpressionTranslator, _: Sequence[TypedSql]) -> str:
-    """Bind the limit once per statement, so that equal expressions have equal SQL."""
-    source, sources = _TimeLimit(translator.builder.plan_ctx.services.variables), translator.builder.sources
-    limit = f"\x01{sources.index(source)}\x01" if source in sources else translator.builder.param(source)
-    return f"CAST({limit} AS BIGINT)"
-
-
-_LIMITS = (Implicit("BIGINT", _time_limit_sql), Implicit("BIGINT", lambda translator, args: SESSION))
+#: The value of regexp_time_limit, and the session whose statement may be killed.
+TIME_LIMIT, SESSION_TOKEN = Implicit("BIGINT"), Implicit("BIGINT")
 
 
 def _regexp_function(name: str, *parameters: Parameter, **properties: Any) -> Callable[[Callable[..., Any]], Function]:
     """Register a function of a string, a pattern, `parameters` and flags that override the collation."""
-
-    def decorate(evaluate: Callable[..., Any]) -> Function:
-        args: tuple[Parameter | Implicit, ...] = (STRING, STRING, *parameters, STRING, *_LIMITS)
-        function = builtin(name, args=args, compares=slice(2), **properties)(evaluate)
-        function.duckdb(partial(_call_sql, function))
-        return function
-
-    return decorate
-
-
-def _warn_about_binary_mix(translator: ExpressionTranslator, function: Function, args: list[TypedSql]) -> None:
-    """Warn where MySQL fails with 3995. Earlier versions ran `REGEXP BINARY`, so it stays a case-sensitive search."""
-    operands = [arg.type for arg in args[:2]]
-    if {t.kind for t in operands} == {"string", "binary"}:
-        names = ["binary" if t.kind == "binary" else t.collation or CONNECTION_COLLATION for t in operands]
-        translator.builder.cacheable = False
-        translator.builder.plan_ctx.ctx.warn("Warning", 3995, mysql_error(3995, *names, function.names[0]).message)
-
-
-def _call_sql(function: Function, translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    _warn_about_binary_mix(translator, function, args)
-    *values, flags = function.coerce(args)
-    if not is_case_sensitive(args):
-        flags = f"'i' || {flags}" if len(args) == len(function.args) else "'i'"
-    literal = args[1].value if function is regexp_like and len(args) == 2 else None
-    if isinstance(literal, str) and (pattern := duckdb_forms.try_native_regex(literal)) is not None:
-        translator.constant(args[1])
-        return f"regexp_matches({values[0]}, {text_literal(pattern)}, {flags})"
-    return f"{function.udf}({', '.join([*values, flags, *(limit.to_sql(translator, args) for limit in _LIMITS)])})"
+    return builtin(
+        name, args=(STRING, STRING, *parameters, STRING, TIME_LIMIT, SESSION_TOKEN), compares=slice(2), **properties
+    )
 
 
 def has_match(value: str, pattern: str, flags: str = "", limit: int = 0, session: int = 0) -> bool:
@@ -222,8 +207,16 @@ def has_match(value: str, pattern: str, flags: str = "", limit: int = 0, session
     return _run_with_limit(compiled, value, limit, session, partial(compiled.compiled.search, value)) is not None
 
 
-regexp_like = _regexp_function(
-    "regexp_like", returns=types.BOOL, udf="my_regexp", syntax={exp.RegexpLike: ("this", "expression")}
+def _list_pattern_pins(args: Sequence[Typed]) -> Sequence[Typed]:
+    return args[1:] if len(args) == 2 and isinstance(args[1].value, str) and try_native_regex(args[1].value) else ()
+
+
+_regexp_function(
+    "regexp_like",
+    returns=types.BOOL,
+    udf="my_regexp",
+    pins=_list_pattern_pins,
+    syntax={exp.RegexpLike: ("this", "expression")},
 )(has_match)
 
 

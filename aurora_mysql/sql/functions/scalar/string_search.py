@@ -2,64 +2,42 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import replace
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import (
     collation_key,
     fold_characters,
-    has_plain_ascii,
     is_case_sensitive,
     is_language_collation,
 )
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
-from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.functions.parameters import CASE_SENSITIVE, INT, STRING, Parameter
 from aurora_mysql.sql.functions.registry import (
     ALL,
     FIRST,
     SAME_STRING,
     UNLIMITED,
     builtin,
-    in_duckdb,
+    declare,
     special,
     string_like,
     unbounded_length,
 )
-from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
-from aurora_mysql.sql.lower.duckdb.binary_strings import is_binary_operation, to_byte_text
-from aurora_mysql.sql.lower.duckdb.casts import MAX_CAST_LENGTH, cast
-from aurora_mysql.sql.lower.duckdb.coercibility import (
-    IMPLICIT,
-    check_mix,
-    coercibility_of,
-    combine_collations,
-    connection_collation,
-)
-from aurora_mysql.sql.lower.duckdb.comparison_keys import is_ci
-from aurora_mysql.sql.lower.duckdb.expression import (
-    CONNECTION_COLLATION,
-    TypedSql,
-    as_blob,
-    as_double,
-    as_string,
-    evaluate_once,
-    text_literal,
-)
-from aurora_mysql.sql.lower.duckdb.scope import Scope
-from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import (
+    CONNECTION_COLLATION,
+    collation_of,
+)
+from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
 
 #: LOCATE's start position. An explicit 0 finds nothing, but the UDF takes 0 for an omitted argument.
-_START = replace(
-    INT, to_sql=lambda arg: evaluate_once(INT.to_sql(arg), lambda n: f"CASE WHEN {n} = 0 THEN -1 ELSE {n} END")
-)
+LOCATE_START = Parameter("BIGINT")
 
 
 def fold_case(value: str, case_sensitive: bool) -> str:
@@ -68,7 +46,7 @@ def fold_case(value: str, case_sensitive: bool) -> str:
 
 @builtin(
     "locate",
-    args=(STRING, STRING, _START, CASE_SENSITIVE),
+    args=(STRING, STRING, LOCATE_START, CASE_SENSITIVE),
     returns=types.INT,
     compares=slice(2),
     bytewise=slice(1, 2),
@@ -101,16 +79,16 @@ def _is_found(needle: str, candidate: str, collation: str) -> bool:
     return not collation.endswith("_ks") or collation_key(candidate, collation) == collation_key(needle, collation)
 
 
-def find_search_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+def find_search_collation(settings: SessionSettings, args: Sequence[Typed]) -> str:
     """Return the collation in which the first two arguments are compared."""
     if any(arg.type.kind == "binary" for arg in args[:2]):
         return "binary"
-    return operators.collation_of(args[0], args[1]) or connection_collation(translator.builder)
+    return collation_of(args[0], args[1]) or settings.collation_connection
 
 
-def find_locate_collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
+def find_locate_collation(settings: SessionSettings, args: Sequence[Typed]) -> str:
     """Return the collation of LOCATE, which prefers that of the searched string."""
-    collation, (needle, haystack) = find_search_collation(translator, args), args[:2]
+    collation, (needle, haystack) = find_search_collation(settings, args), args[:2]
     if collation != "binary" and not needle.explicit and not haystack.is_literal:
         return haystack.type.collation or collation
     return collation
@@ -121,22 +99,7 @@ def is_sensitive_language(collation: str) -> bool:
     return is_case_sensitive(collation) and is_language_collation(collation)
 
 
-@locate.duckdb
-def _locate_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    collation = find_locate_collation(translator, args)
-    exact = collation == "binary" or not is_ci(collation)
-    start = _START.to_sql(args[2]) if len(args) == 3 else "0"
-    fallback = f"my_locate_in({as_string(args[0])}, {as_string(args[1])}, {start}, '{collation}')"
-    if len(args) == 3 or not has_plain_ascii(collation) or is_sensitive_language(collation):
-        return fallback
-    if exact and any(arg.collated for arg in args):
-        return fallback
-    return duckdb_forms.locate(as_string(args[0]), as_string(args[1]), exact=exact, slow=fallback)
-
-
-@in_duckdb("instr", arity=2, returns=types.INT, compares=ALL, rest=(STRING,), bytewise=FIRST)
-def instr(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    return _locate_sql(translator, args[::-1])
+declare("instr", args=(STRING, STRING), returns=types.INT, compares=ALL, bytewise=FIRST)
 
 
 @builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL, bytewise=ALL)
@@ -153,18 +116,11 @@ def _find_in_set_in(needle: str, members: str, collation: str) -> int:
     return next((position for position, other in enumerate(keys, 1) if other == key), 0)
 
 
-def find_set_definition(e: TypedSql) -> str | None:
+def find_set_definition(e: Typed) -> str | None:
     """Return the members of a stored SET column, among which FIND_IN_SET counts. A merged view gives a plain string."""
     declared, origin = e.type.declared, e.origin
     is_stored = origin is not None and (origin.column is not None or origin.relation.materialized)
     return ",".join(declared.values) if is_stored and declared is not None and declared.name == "set" else None
-
-
-@find_in_set.duckdb
-def _find_in_set_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    if (definition := find_set_definition(args[1])) is not None:
-        return f"my_find_set_member({as_string(args[0])}, {as_string(args[1])}, {text_literal(definition)})"
-    return f"my_find_in_set_in({as_string(args[0])}, {as_string(args[1])}, '{find_search_collation(translator, args)}')"
 
 
 @udf("my_find_set_member", ["VARCHAR", "VARCHAR", "VARCHAR"], "BIGINT")
@@ -180,25 +136,7 @@ def _find_set_member(needle: str, value: str, definition: str) -> int:
     return members.index(needle) + 1 if needle and needle in value.split(",") else 0
 
 
-@in_duckdb("field", arity=(2, UNLIMITED), returns=types.INT)
-def field(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    check_mix(translator.builder, args, "field")
-    # Dates compare as strings here. If any argument is a number, all arguments are compared as numbers.
-    values = (
-        [as_double(arg) for arg in args] if any(arg.type.numeric for arg in args) else [as_string(arg) for arg in args]
-    )
-    if args[0].type.numeric and duckdb_forms.may_repeat(values[0]):
-        branches = " ".join(f"WHEN {value} THEN {position}" for position, value in enumerate(values[1:], 1))
-        return f"CAST(CASE {values[0]} {branches} ELSE 0 END AS BIGINT)"
-    if any(arg.type.numeric for arg in args):
-        return f"my_field({', '.join(values)})"
-    if is_binary_operation(args):
-        values = [to_byte_text(arg).sql for arg in args]
-    is_binary = any(arg.type.kind == "binary" for arg in args)
-    strings = [arg for arg in args if arg.type.kind == "string"]
-    collation = connection_collation(translator.builder)
-    collation = "binary" if is_binary else combine_collations(strings, collation)[0] if strings else collation
-    return f"my_field_in('{collation}', {', '.join(values)})"
+declare("field", arity=(2, UNLIMITED), returns=types.INT)
 
 
 @udf("my_field_in", None, "BIGINT", nulls=True)
@@ -229,31 +167,11 @@ def elt(position: int | None, *values: str | None) -> str | None:
     return values[position - 1] if position is not None and 1 <= position <= len(values) else None
 
 
-@elt.duckdb
-def _elt_sql(_: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    position, *values = elt.coerce(args)
-    if not duckdb_forms.may_repeat(position):
-        return None
-    return f"CASE {position} {' '.join(f'WHEN {n} THEN {value}' for n, value in enumerate(values, 1))} END"
-
-
 @builtin("strcmp", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL)
 def strcmp(left: str, right: str, case_sensitive: bool) -> int:
     key: Callable[[str], Any] = str if case_sensitive else partial(text_sort_key, collation=CONNECTION_COLLATION)
     x, y = key(left), key(right)
     return int(x > y) - int(x < y)
-
-
-@strcmp.duckdb
-def _strcmp_sql(translator: ExpressionTranslator, args: list[TypedSql]) -> str | None:
-    if is_binary_operation(args):
-        # Hexadecimal digits sort as their bytes do.
-        return f"my_strcmp(hex({as_blob(args[0])}), hex({as_blob(args[1])}), TRUE)"
-    if any(arg.type.kind == "binary" for arg in args):
-        return None
-    first, second = (arg if arg.type.kind == "string" else TypedSql(as_string(arg), types.STRING) for arg in args)
-    left, right = operators.string_operands(translator.builder, first, second, "<")
-    return f"CASE WHEN {left} < {right} THEN -1 WHEN {left} > {right} THEN 1 WHEN {left} = {right} THEN 0 END"
 
 
 _SOUNDEX_CODES = dict(zip("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "01230120022455012623010202", strict=True))
@@ -274,57 +192,9 @@ def soundex(value: str) -> str:
     return result.ljust(4, "0")
 
 
-#: The longest weight of the space, with which WEIGHT_STRING pads.
-_MAX_WEIGHT_BYTES = 3
+special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length)
 
 
-@special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length)
-def weight_string(translator: ExpressionTranslator, node: exp.WeightString, scope: Scope) -> TypedSql:
-    value = translator.expr(node.this, scope)
-    length = 0
-    if target := node.args.get("to"):
-        translator.builder.pin_literals(node)
-        if value.type.kind == "string" and target.is_type("char") and target.expressions:
-            length = min(int(target.expressions[0].name), MAX_CAST_LENGTH)
-        else:
-            value = cast(translator, value, target)
-    if value.type.kind == "binary" or not value.type.textual:
-        return TypedSql(value.sql if value.type.textual else "CAST(NULL AS BLOB)", types.BINARY)
-    collation = value.type.collation or connection_collation(translator.builder)
-    sql = guard_padding(
-        "weight_string",
-        as_string(value),
-        length,
-        lambda text, n: f"my_weight_string({text}, '{collation}', {n})",
-        unit_bytes=_MAX_WEIGHT_BYTES,
-    )
-    return TypedSql(sql, types.BINARY)
-
-
-@in_duckdb("charset", arity=1, returns=types.STRING)
-def charset(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    if args[0].type.kind == "string":
-        return f"'{args[0].type.charset or translator.builder.plan_ctx.settings.character_set_connection}'"
-    return "'utf8mb4'" if args[0].type.kind == "json" else "'binary'"
-
-
-@in_duckdb("collation", arity=1, returns=types.STRING)
-def collation(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    t, settings = args[0].type, translator.builder.plan_ctx.settings
-    if t.kind != "string":
-        return "'utf8mb4_bin'" if t.kind == "json" else "'binary'"
-    if t.collation is None and t.literal_charset not in (None, settings.character_set_connection):
-        return f"'{get_charset(str(t.literal_charset)).default_collation}'"
-    return f"'{t.collation or settings.collation_connection}'"
-
-
-@in_duckdb("coercibility", arity=1, returns=types.INT)
-def coercibility(_: ExpressionTranslator, args: list[TypedSql]) -> str:
-    value = args[0]
-    if value.type.kind == "null":
-        level = 6
-    elif value.type.kind == "json" or (value.type.kind == "binary" and value.origin is not None):
-        level = IMPLICIT
-    else:
-        level = coercibility_of(value) if value.type.textual else 5
-    return f"CAST({level} AS BIGINT)"
+declare("charset", arity=1, returns=types.STRING)
+declare("collation", arity=1, returns=types.STRING)
+declare("coercibility", arity=1, returns=types.INT)

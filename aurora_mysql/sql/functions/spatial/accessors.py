@@ -18,11 +18,12 @@ from aurora_mysql.sql.functions.spatial.definition import (
     spatial,
 )
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 
-def _getter_or_setter(getter_type: SqlType, setter_type: SqlType, arg_types: Sequence[SqlType]) -> SqlType:
-    return getter_type if len(arg_types) == 1 else setter_type
+def _getter_or_setter(getter_type: SqlType, setter_type: SqlType, args: Sequence[Typed]) -> SqlType:
+    return getter_type if len(args) == 1 else setter_type
 
 
 @spatial("st_srid", args=(BYTES, INT), returns=partial(_getter_or_setter, types.INT, types.GEOMETRY))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import inspect
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from itertools import chain, cycle
 from typing import Any, TypeVar
 
@@ -18,8 +18,6 @@ from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import check_stored, write_stored
 from aurora_mysql.sql.functions.parameters import SHAPE, Parameter
 from aurora_mysql.sql.functions.registry import UNLIMITED, Function, ReturnRule, register
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
@@ -29,9 +27,9 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 POINT_RESULT = SqlType("binary", declared=ColumnType("point"))
 
-_EVALUATORS: dict[str, Callable[..., Any]] = {}
+EVALUATORS: dict[str, Callable[..., Any]] = {}
 for _duckdb_type in ("BLOB", "VARCHAR", "BIGINT", "DOUBLE", "BOOLEAN"):
-    udf(f"my_spatial_{_duckdb_type.lower()}", None, _duckdb_type)(lambda name, *values: _EVALUATORS[name](*values))
+    udf(f"my_spatial_{_duckdb_type.lower()}", None, _duckdb_type)(lambda name, *values: EVALUATORS[name](*values))
 
 
 def spatial(
@@ -52,26 +50,12 @@ def spatial(
         properties.setdefault("min_args", sum(parameter.default is parameter.empty for parameter in declared))
         properties.setdefault("max_args", UNLIMITED if "rest" in properties else len(args))
         for name in names:
-            function = Function(names=(name,), args=args, returns=returns, hook_equals_body=True, **properties)
-            function.evaluate = _EVALUATORS[name] = _make_evaluator(function, compute, checks_range)
-            function.duckdb_hook = function.duckdb_hook or _make_duckdb_hook(function)
+            function = Function(names=(name,), args=args, returns=returns, **properties)
+            function.evaluate = EVALUATORS[name] = _make_evaluator(function, compute, checks_range)
             register(function)
         return compute
 
     return decorate
-
-
-def build_udf_call(name: str, returns: SqlType, arguments: Sequence[str]) -> str:
-    return f"my_spatial_{types.duckdb_type(returns).lower()}({', '.join([repr(name), *arguments])})"
-
-
-def _make_duckdb_hook(function: Function) -> Callable[[ExpressionTranslator, list[TypedSql]], str]:
-    def translate(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-        parameters = function.parameters(len(args))
-        coerced = [f"CAST({p.to_sql(arg)} AS {p.duckdb_type})" for p, arg in zip(parameters, args, strict=True)]
-        return build_udf_call(function.names[0], function.result_type([arg.type for arg in args]), coerced)
-
-    return translate
 
 
 def _make_evaluator(function: Function, compute: Callable[..., Any], checks_range: bool) -> Callable[..., Any]:

@@ -17,16 +17,13 @@ from aurora_mysql.spatial.reference_systems import WGS84_SRID, ReferenceSystem
 from aurora_mysql.spatial.shape import Shape, decode_shape
 from aurora_mysql.spatial.wkb import read_wkb, write_wkb
 from aurora_mysql.spatial.wkt import read_wkt, write_wkt
-from aurora_mysql.sql.functions.parameters import ANY, BYTES, DOUBLE, INT, SHAPE, STRING
+from aurora_mysql.sql.functions.parameters import ANY, BYTES, INT, SHAPE, STRING
 from aurora_mysql.sql.functions.registry import unbounded_length
 from aurora_mysql.sql.functions.spatial.definition import (
     POINT_RESULT,
-    build_udf_call,
     find_system,
     spatial,
 )
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.json import parse_argument
 
@@ -125,18 +122,12 @@ def from_geojson(text: str, option: int = _REJECT_DIMENSIONS, srid: int | None =
     return Shape(geometry, system)
 
 
-def _translate_geohash(translator: ExpressionTranslator, args: list[TypedSql]) -> str:
-    parameters = (SHAPE, INT) if len(args) == 2 else (DOUBLE, DOUBLE, INT)
-    return build_udf_call("st_geohash", types.STRING, [p.to_sql(a) for p, a in zip(parameters, args, strict=True)])
-
-
 @spatial(
     "st_geohash",
     args=(ANY, ANY, ANY),
     min_args=2,
     returns=types.STRING,
     max_length=_MAX_GEOHASH_CHARS,
-    duckdb_hook=_translate_geohash,
     slow=True,  # only the DuckDB hook coerces the two forms of arguments
 )
 def geohash(*values: Any) -> str:

@@ -1,66 +1,52 @@
-"""Arithmetic operators on translated expressions, with MySQL's result types."""
+"""Lowers the arithmetic operators."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from decimal import Decimal
 
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.lower.duckdb import wide_decimals
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_double, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.numbers import quotient_digits
 from aurora_mysql.sql.type_rules.types import SqlType
 
+_SYMBOLS = {"add": "+", "sub": "-", "mul": "*"}
 
-def arithmetic(op: str, a: TypedSql, c: TypedSql, *, signed: bool = False) -> TypedSql:
-    """Translate +, - or *. With `signed`, the result is signed even for unsigned integers."""
-    x, y = as_number(a), as_number(c)
-    if "double" in (x.type.kind, y.type.kind):
-        return TypedSql(f"({as_double(x)} {op} {as_double(y)})", types.computed_double([x.type, y.type]))
-    if wide_decimals.is_wide(x, y):
-        return wide_decimals.arithmetic(op, x, y)
-    if x.type.integral and y.type.integral:
-        if "uint" in (x.type.kind, y.type.kind):
-            wide = f"(CAST({x.sql} AS HUGEINT) {op} CAST({y.sql} AS HUGEINT))"
-            if signed:
-                return TypedSql(f"CAST({wide} AS BIGINT)", types.INT)
-            return TypedSql(f"CAST({wide} AS UBIGINT)", types.UINT)
-        return TypedSql(f"({x.sql} {op} {y.sql})", types.INT)
+
+def _lower_numbers(lowering: Lowering, node: BoundArithmetic) -> list[TypedSql]:
+    """Return the operands as numbers of the types that the binder has chosen."""
+    pairs = zip(map(as_number, lowering.lower_args(node)), node.operand_types, strict=True)
+    return [wide_decimals.widen(n) if t.kind == "wide" else replace(n, type=t) for n, t in pairs]
+
+
+@lowers(*_SYMBOLS)
+def _lower_sum_or_product(lowering: Lowering, node: BoundArithmetic) -> str | TypedSql:
+    (x, y), op, t = _lower_numbers(lowering, node), _SYMBOLS[node.operation], node.type
+    if t.kind == "double":
+        return f"({as_double(x)} {op} {as_double(y)})"
+    if t.kind == "wide":
+        return wide_decimals.combine(op, x, y, t)
+    if t.integral and "uint" in (x.type.kind, y.type.kind):
+        return f"CAST((CAST({x.sql} AS HUGEINT) {op} CAST({y.sql} AS HUGEINT)) AS {types.duckdb_type(t)})"
+    if t.integral:
+        return f"({x.sql} {op} {y.sql})"
     (int_digits1, scale1), (int_digits2, scale2) = types.decimal_digits(x.type), types.decimal_digits(y.type)
-    display_scale = None
-    if x.type.display_scale is not None or y.type.display_scale is not None:
-        first, second = x.type.decimals, y.type.decimals
-        display_scale = first + second if op == "*" else max(first, second)
-        digits = (
-            int_digits1 + int_digits2 + scale1 + scale2
-            if op == "*"
-            else max(int_digits1, int_digits2) + 1 + max(scale1, scale2)
-        )
-        if digits > types.MAX_DIGITS:
-            # The digits beyond the display scale don't fit in 128 bits.
-            int_digits = int_digits1 + int_digits2 if op == "*" else max(int_digits1, int_digits2) + 1
-            return TypedSql(
-                wide_decimals.arithmetic(op, x, y).sql, wide_decimals.wide(int_digits + display_scale, display_scale)
-            )
-    if op == "*":
-        if types.must_be_wide(int_digits1 + int_digits2, scale1 + scale2):
-            return wide_decimals.arithmetic(op, x, y)
-        t = types.decimal(int_digits1 + int_digits2 + scale1 + scale2, scale1 + scale2)
-        if int_digits1 + int_digits2 + scale1 + scale2 > types.MAX_DIGITS:
-            return TypedSql(_wide_product(x, y, t), t, narrow_sql=_narrow(op, x, y, t))
-    else:
-        scale = max(scale1, scale2)
-        if types.must_be_wide(max(int_digits1, int_digits2) + 1, scale):
-            return wide_decimals.arithmetic(op, x, y)
-        t = types.decimal(max(int_digits1, int_digits2) + 1 + scale, scale)
+    if op == "*" and int_digits1 + int_digits2 + scale1 + scale2 > types.MAX_DIGITS:
+        return TypedSql(_wide_product(x, y, t), t, narrow_sql=_narrow(op, x, y, t))
     left, right = (_as_decimal_sql(e) for e in (x, y))
     narrow = max(int_digits1 + scale1, int_digits2 + scale2) <= _NARROW_DIGITS
     if t.precision > _NARROW_DIGITS and narrow:
         # DuckDB computes two 64-bit decimals in 64 bits.
         left = f"CAST({left} AS DECIMAL({t.precision},{scale1}))"
     result = f"CAST({left} {op} {right} AS {types.duckdb_type(t)})"
-    return TypedSql(result, replace(t, display_scale=display_scale), narrow_sql=_narrow(op, x, y, t))
+    return TypedSql(result, t, narrow_sql=_narrow(op, x, y, t))
 
 
 #: DuckDB stores decimals of up to this many digits as 64-bit integers.
@@ -143,63 +129,37 @@ def _as_decimal_sql(e: TypedSql) -> str:
 _MAX_DIVISOR_LENGTH = 4000
 
 
-def _with_zero_warning(builder: Builder, quotient: str, dividend: TypedSql, divisor: TypedSql, t: SqlType) -> TypedSql:
-    """Add warning 1365 to `quotient`, which is NULL for a zero divisor, if the session's sql_mode requires it."""
-    if divisor.is_literal and divisor.param_index is None and Decimal(str(divisor.value)):
-        return TypedSql(quotient, t)
-    if SqlMode.ERROR_FOR_DIVISION_BY_ZERO not in builder.plan_ctx.settings.sql_mode or (
-        len(divisor.sql) + len(dividend.sql) > _MAX_DIVISOR_LENGTH
-    ):
-        return TypedSql(quotient, t)
+@lowers("div", "intdiv", "mod")
+def _lower_division(lowering: Lowering, node: BoundArithmetic) -> str:
+    x, y = _lower_numbers(lowering, node)
+    return divide(lowering.builder, x, y, node.type, node.operation)
+
+
+def divide(builder: Builder, x: TypedSql, y: TypedSql, t: SqlType, operation: str = "div") -> str:
+    """Lower an operator that is NULL for a zero divisor, with warning 1365 if the session's sql_mode requires it."""
+    settings = builder.settings
+    if operation == "div":
+        result = _divide(x, y, t, settings.div_precision_increment)
+    else:
+        result = (_take_remainder if operation == "mod" else _divide_integers)(x, y, t)
+    if y.constant is not None and Decimal(str(y.value)):
+        return result
+    if SqlMode.ERROR_FOR_DIVISION_BY_ZERO not in settings.sql_mode or len(x.sql) + len(y.sql) > _MAX_DIVISOR_LENGTH:
+        return result
     # A NULL dividend makes the second argument NULL: no warning then.
-    checked = f"{as_double(divisor)} + 0 * {as_double(dividend)}"
-    none = f"CAST(my_div0({WARN}, {checked}) AS {types.duckdb_type(t)})"
-    return TypedSql(f"CASE WHEN {divisor.sql} = 0 THEN {none} ELSE {quotient} END", t)
+    none = f"CAST(my_div0({WARN}, {as_double(y)} + 0 * {as_double(x)}) AS {types.duckdb_type(t)})"
+    return f"CASE WHEN {y.sql} = 0 THEN {none} ELSE {result} END"
 
 
-def divide(builder: Builder, a: TypedSql, c: TypedSql, *, is_factor: bool = False) -> TypedSql:
-    """Translate `/`. Exact numbers give a DECIMAL with more decimals, and division by zero gives NULL.
-
-    `is_factor` marks a quotient that is multiplied, which brings the digits beyond its display scale into view.
-    """
-    increment = builder.plan_ctx.settings.div_precision_increment
-    x, y = as_number(a), as_number(c)
-    quotient = f"{as_double(x)} / NULLIF({as_double(y)}, 0)"
-    if "double" in (x.type.kind, y.type.kind):
-        return _with_zero_warning(builder, f"({quotient})", x, y, types.computed_double([x.type, y.type], increment))
-    (int_digits1, scale1), (_, scale2) = types.decimal_digits(x.type), types.decimal_digits(y.type)
-    computed_scale = quotient_digits(scale1, scale2, increment)
-    int_digits = int_digits1 + scale2
-    if wide_decimals.is_wide(x, y) or (is_factor and int_digits + computed_scale > types.MAX_DIGITS):
-        result = wide_decimals.quotient(x, y, computed_scale, increment)
-        return _with_zero_warning(builder, result.sql, x, y, result.type)
-    display_scale = min((x.type.decimals if x.type.kind == "decimal" else scale1) + increment, 30)
-    t = replace(types.decimal(int_digits + computed_scale, computed_scale), display_scale=display_scale)
-    if int_digits + computed_scale > types.MAX_DIGITS or computed_scale < display_scale:
-        # Keep the display scale and give up integer digits, which a type such as SUM's rarely uses in full.
-        t = SqlType("decimal", min(int_digits + display_scale, types.MAX_DIGITS), display_scale)
-    exact = _exact_quotient(x, y, t)
-    if exact is not None:
-        return _with_zero_warning(builder, exact, x, y, t)
-    # The operands are too wide for 128 bits or too long to repeat, and a DOUBLE would lose digits.
-    wide = f"my_decimal_quotient({_digits(x)}, {_digits(y)}, {t.scale}, {t.display_scale is None})"
-    return _with_zero_warning(builder, f"CAST({wide} AS {types.duckdb_type(t)})", x, y, t)
-
-
-_DIGITS_PER_WORD = 9
-
-
-def quotient_digits(scale1: int, scale2: int, increment: int) -> int:
-    """Return the number of decimals that MySQL computes for a quotient, a multiple of nine.
-
-    `increment` is div_precision_increment: a quotient displays that many more decimals than its dividend.
-    """
-    words1, words2 = (
-        -(-scale1 // _DIGITS_PER_WORD) * _DIGITS_PER_WORD,
-        -(-scale2 // _DIGITS_PER_WORD) * _DIGITS_PER_WORD,
-    )
-    more = max(0, increment - (words1 - scale1 + words2 - scale2))
-    return -(-(words1 + words2 + more) // _DIGITS_PER_WORD) * _DIGITS_PER_WORD
+def _divide(x: TypedSql, y: TypedSql, t: SqlType, increment: int) -> str:
+    if t.kind == "double":
+        return f"({as_double(x)} / NULLIF({as_double(y)}, 0))"
+    if t.kind == "wide":
+        digits = min(max(quotient_digits(x.type.scale, y.type.scale, increment), t.scale), types.MAX_SCALE)
+        return f"my_wide_quotient({as_wide(x)}, {as_wide(y)}, {digits})"
+    # The UDF takes operands that are too wide for 128 bits or too long to repeat. A DOUBLE would lose digits.
+    slow = f"my_decimal_quotient({_digits(x)}, {_digits(y)}, {t.scale}, {t.display_scale is None})"
+    return _exact_quotient(x, y, t) or f"CAST({slow} AS {types.duckdb_type(t)})"
 
 
 def _digits(e: TypedSql) -> str:
@@ -284,74 +244,33 @@ def _scaled_integer(e: TypedSql, scale: int) -> str:
     return f"CAST(CAST({e.sql} AS DECIMAL({digits},{scale})) * CAST({10**scale} AS DECIMAL({scale + 1},0)) AS HUGEINT)"
 
 
-def integer_divide(builder: Builder, a: TypedSql, c: TypedSql) -> TypedSql:
-    """Translate DIV: integer division, or exact decimal division truncated to an integer."""
-    x, y = as_number(a), as_number(c)
-    is_unsigned = any(
-        e.type.kind == "uint" or (e.type.declared is not None and e.type.declared.unsigned) for e in (x, y)
-    )
-    t = types.UINT if is_unsigned else types.INT
-    duckdb_type = types.duckdb_type(t)
-    if x.type.integral and y.type.integral:
-        if t.kind == "uint" or "int" not in (x.type.kind, y.type.kind):
-            wide = f"CAST({x.sql} AS HUGEINT) // NULLIF(CAST({y.sql} AS HUGEINT), 0)"
-            return _with_zero_warning(builder, f"CAST({wide} AS {duckdb_type})", x, y, t)
-        return _with_zero_warning(builder, f"({x.sql} // NULLIF({y.sql}, 0))", x, y, t)
-    if "double" in (x.type.kind, y.type.kind) or wide_decimals.is_wide(x, y):
-        return _with_zero_warning(
-            builder, f"CAST(my_quotient({as_string(x)}, {as_string(y)}) AS {duckdb_type})", x, y, t
-        )
-    (_, scale1), (_, scale2) = types.decimal_digits(x.type), types.decimal_digits(y.type)
-    scale = max(scale1, scale2)
-    if max(types.decimal_digits(x.type)[0], types.decimal_digits(y.type)[0]) + 2 * scale >= types.MAX_DIGITS:
-        return _with_zero_warning(
-            builder, f"CAST(my_quotient({as_string(x)}, {as_string(y)}) AS {duckdb_type})", x, y, t
-        )
-    n, d = _scaled_integer(x, scale), _scaled_integer(y, scale)
-    return _with_zero_warning(builder, f"CAST({n} // NULLIF({d}, 0) AS {duckdb_type})", x, y, t)
+def _divide_integers(x: TypedSql, y: TypedSql, t: SqlType) -> str:
+    """Lower DIV: integer division, or exact decimal division truncated to an integer."""
+    if x.type.kind == y.type.kind == t.kind == "int":
+        return f"({x.sql} // NULLIF({y.sql}, 0))"
+    scale, int_digits = max(x.type.scale, y.type.scale), max(types.decimal_digits(e.type)[0] for e in (x, y))
+    if {x.type.kind, y.type.kind} & {"double", "wide"} or int_digits + 2 * scale >= types.MAX_DIGITS:
+        return f"CAST(my_quotient({as_string(x)}, {as_string(y)}) AS {types.duckdb_type(t)})"
+    return f"CAST({_scaled_integer(x, scale)} // NULLIF({_scaled_integer(y, scale)}, 0) AS {types.duckdb_type(t)})"
 
 
-def modulo(builder: Builder, a: TypedSql, c: TypedSql) -> TypedSql:
-    x, y = as_number(a), as_number(c)
-    if "double" in (x.type.kind, y.type.kind):
-        return _with_zero_warning(
-            builder, f"({as_double(x)} % NULLIF({as_double(y)}, 0))", x, y, types.computed_double([x.type, y.type])
-        )
-    if wide_decimals.is_wide(x, y):
-        wide = wide_decimals.remainder(x, y)
-        return _with_zero_warning(builder, wide.sql, x, y, wide.type)
-    if x.type.integral and y.type.integral:
-        t = types.UINT if x.type.kind == "uint" else types.INT
-        duckdb_type = types.duckdb_type(t)
-        if x.type.kind == y.type.kind:
-            return _with_zero_warning(builder, f"({x.sql} % NULLIF({y.sql}, 0))", x, y, t)
-        return _with_zero_warning(
-            builder, f"CAST(CAST({x.sql} AS HUGEINT) % NULLIF(CAST({y.sql} AS HUGEINT), 0) AS {duckdb_type})", x, y, t
-        )
-    (int_digits1, scale1), (int_digits2, scale2) = types.decimal_digits(x.type), types.decimal_digits(y.type)
-    scale = max(scale1, scale2)
-    if types.must_be_wide(max(int_digits1, int_digits2), scale):
-        wide = wide_decimals.remainder(x, y)
-        return _with_zero_warning(builder, wide.sql, x, y, wide.type)
-    t = types.decimal(max(int_digits1, int_digits2) + scale, scale)
-    if x.type.display_scale is not None or y.type.display_scale is not None:
-        t = replace(t, display_scale=max(x.type.decimals, y.type.decimals))
-    left, right = _as_decimal_sql(x), _as_decimal_sql(y)
-    if max(int_digits1, int_digits2) + scale > types.MAX_DIGITS:
+def _take_remainder(x: TypedSql, y: TypedSql, t: SqlType) -> str:
+    if t.kind == "double":
+        return f"({as_double(x)} % NULLIF({as_double(y)}, 0))"
+    if t.kind == "wide":
+        return f"my_wide_remainder({as_wide(x)}, {as_wide(y)})"
+    if t.integral and x.type.kind == y.type.kind:
+        return f"({x.sql} % NULLIF({y.sql}, 0))"
+    left, right = (_scaled_integer(e, 0) if t.integral else _as_decimal_sql(e) for e in (x, y))
+    if max(types.decimal_digits(e.type)[0] for e in (x, y)) + t.scale > types.MAX_DIGITS:
         # DuckDB would compute with DOUBLEs. The casts fail instead if a value doesn't fit.
         left, right = (f"CAST({side} AS {types.duckdb_type(t)})" for side in (left, right))
-    return _with_zero_warning(builder, f"CAST({left} % NULLIF({right}, 0) AS {types.duckdb_type(t)})", x, y, t)
+    return f"CAST({left} % NULLIF({right}, 0) AS {types.duckdb_type(t)})"
 
 
-def negate(e: TypedSql) -> TypedSql:
-    n = as_number(e)
-    if e.type.kind == "null":
-        return n
-    if n.type.kind == "uint":
-        return TypedSql(f"CAST(-CAST({n.sql} AS HUGEINT) AS BIGINT)", types.INT)
-    if n.type.kind in ("decimal", "wide"):
-        return TypedSql(f"(-{n.sql})", n.type.without_declaration())
-    return TypedSql(
-        f"(-{n.sql})",
-        types.computed_double([n.type]) if n.type.kind == "double" else SqlType("int", precision=n.type.precision),
-    )
+@lowers("neg")
+def _lower_negation(lowering: Lowering, node: BoundExpr) -> str:
+    n = as_number(lowering.lower(node.args[0]))
+    if n.type.integral and node.type.kind == "decimal":
+        return f"(-CAST({n.sql} AS {types.duckdb_type(node.type)}))"
+    return f"CAST(-CAST({n.sql} AS HUGEINT) AS BIGINT)" if n.type.kind == "uint" else f"(-{n.sql})"

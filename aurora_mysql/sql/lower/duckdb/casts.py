@@ -1,17 +1,14 @@
-"""Translate CAST and CONVERT: ``CAST(x AS DOUBLE)`` on a string becomes a DuckDB cast with MySQL's warnings."""
+"""Lowers CAST and CONVERT: ``CAST(x AS DOUBLE)`` on a string becomes a DuckDB cast with MySQL's warnings."""
 
 from __future__ import annotations
 
-from sqlglot import exp
-
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, Charset, get_charset
-from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.catalog.values.zero_date import DateRules
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
+from aurora_mysql.sql.bound_tree.operators import ColumnConversion
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
-from aurora_mysql.sql.lower.duckdb.builder import date_rules, zero_date_level
-from aurora_mysql.sql.lower.duckdb.coercibility import connection_collation
+from aurora_mysql.sql.lower.duckdb.coercibility import apply_collation
 from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
     WARN,
@@ -25,52 +22,38 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_integer,
     as_json,
     as_number,
+    as_stored_string,
     as_string,
     as_time,
     as_unsigned,
+    json_number_string,
     numeric_operand,
+    with_sql,
     writes_operand_once,
 )
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
-from aurora_mysql.sql.lower.duckdb.translator_protocol import ExpressionTranslator
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
-from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import MAX_CAST_LENGTH, derive_converted_type
 from aurora_mysql.sql.type_rules.types import SqlType
-
-#: The greatest length of a string type.
-MAX_CAST_LENGTH = 2**32 - 1
-_MAX_SECOND_DIGITS = 6
-
-
-def _arguments(target: exp.DataType) -> list[int]:
-    return [int(p.name) for p in target.expressions]
-
-
-def _geometry_type_name(target: exp.DataType) -> str:
-    return str(target.args["kind"]).lower().replace("geometrycollection", "geomcollection")
 
 
 def convert_charset(e: TypedSql, name: str) -> TypedSql:
-    """Translate ``CONVERT(e USING name)``. Raises 1115 for an unknown character set."""
-    charset = get_charset(name)
-    if charset.name == "binary":
-        return TypedSql(as_blob(e), types.BINARY, is_implicit=True)
-    if charset.name == "utf8mb4":
-        if e.type.kind == "binary":
-            return TypedSql(as_string(e), types.STRING)
-        if e.type.collation == charset.default_collation or e.type.charset is None:
-            return e if e.type.kind == "string" else TypedSql(as_string(e), types.STRING)
-    sql = _decode(e, charset) if e.type.kind == "binary" else _replace_missing_characters(e, charset)
-    return TypedSql(sql, SqlType("string", collation=charset.default_collation, irregular=True))
+    """Lower ``CONVERT(e USING name)``."""
+    charset, t = get_charset(name), derive_converted_type(e.type, name)
+    if t.kind == "binary":
+        return TypedSql(as_blob(e), t, is_implicit=True)
+    if t is e.type or t.collation is None:
+        return e if t is e.type else TypedSql(as_string(e), t)
+    return TypedSql(_decode(e, charset) if e.type.kind == "binary" else _replace_missing_characters(e, charset), t)
 
 
-def check_utf8(translator: ExpressionTranslator, e: TypedSql, name: str) -> TypedSql:
+def check_utf8(settings: SessionSettings, e: TypedSql, name: str) -> TypedSql:
     """Decode a binary string that is converted to a UTF-8 character set, and return any other operand unchanged."""
     if e.type.kind != "binary" or (charset := get_charset(name).name) not in ("utf8mb4", "utf8mb3"):
         return e
-    is_strict = translator.builder.plan_ctx.settings.strict
-    return TypedSql(f"my_utf8_text({e.sql}, '{charset}', {is_strict}, {WARN})", types.STRING)
+    return TypedSql(f"my_utf8_text({e.sql}, '{charset}', {settings.strict}, {WARN})", types.STRING)
 
 
 def _decode(e: TypedSql, charset: Charset) -> str:
@@ -91,100 +74,53 @@ def _replace_missing_characters(e: TypedSql, charset: Charset) -> str:
     return f"my_known_letters({sql}, '{charset.codec}')"
 
 
-def cast(translator: ExpressionTranslator, e: TypedSql, target: exp.DataType) -> TypedSql:
-    """Translate ``CAST(e AS target)``. Raises 1425, 1426, 1427 or 1439 for an invalid scale, precision or length."""
-    kind = target.this.value if isinstance(target.this, exp.DataType.Type) else str(target.this)
-    if kind == "ARRAY":
-        raise misplaced_array_error()
-    arguments = _arguments(target)
-    if kind in ("DATETIME", "TIMESTAMP", "TIME") and arguments and arguments[0] > _MAX_SECOND_DIGITS:
-        raise mysql_error(1426, arguments[0], "CAST", _MAX_SECOND_DIGITS)
-    if kind in ("BIGINT", "INT", "UBIGINT", "UINT", "DECIMAL"):
-        e = numeric_operand(e, whole=kind != "DECIMAL")
-    match kind:
-        case "BIGINT" | "INT":
-            return TypedSql(cast_signed(e), types.INT)
-        case "UBIGINT" | "UINT":
-            return TypedSql(_cast_unsigned(e), types.UINT)
-        case "CHAR" | "VARCHAR" | "CHARACTER_SET" | "NCHAR" | "TEXT" | "NVARCHAR":
-            charset = target.args.get("kind")
-            name = connection_collation(translator.builder).partition("_")[0] if charset is None else charset.name
-            e = check_utf8(translator, e, name)
-            if charset is not None:
-                e = convert_charset(e, charset.name)
-                if e.type.kind == "binary" and arguments:
-                    return _cast_binary(e, arguments[0])
-                if e.type.kind == "binary":
-                    return e
-            sql = as_string(e)
-            if arguments:
-                sql = f"my_char_cast({sql}, {min(arguments[0], MAX_CAST_LENGTH)}, {WARN})"
-            collation = connection_collation(translator.builder) if charset is None else e.type.collation
-            return TypedSql(
-                sql,
-                SqlType("string", collation=collation, irregular=e.type.irregular),
-                collated=e.collated and e.type.kind == "string",
-            )
-        case "BINARY" | "VARBINARY" | "BLOB":
-            return _cast_binary(e, arguments[0]) if arguments else TypedSql(as_blob(e), types.BINARY, is_implicit=True)
-        case "DECIMAL":
-            precision = arguments[0] if any(arguments) else 10
-            scale = arguments[1] if len(arguments) > 1 else 0
-            if scale > 30:
-                raise mysql_error(1425, scale, "", 30)
-            if precision > 65:
-                raise mysql_error(1426, precision, "", 65)
-            if scale > precision:
-                raise mysql_error(1427, "")
-            if precision > types.MAX_DIGITS:
-                n = as_number(e)
-                source = (
-                    as_string(e)
-                    if e.type.textual
-                    else f"CAST({n.sql} AS VARCHAR)"
-                    if n.type.kind == "decimal"
-                    else as_exact_string(n)
-                )
-                clamped = f"my_dec({source}, {precision}, {scale}, {WARN})"
-                return TypedSql(f"my_wide({clamped})", SqlType("wide", precision, scale))
-            return _cast_decimal(e, SqlType("decimal", precision, scale))
-        case "DOUBLE":
-            return TypedSql(as_double(e), types.DOUBLE)
-        case "FLOAT":
-            return TypedSql(f"CAST({as_double(e)} AS FLOAT)", SqlType("float"))
-        case "DATE":
-            rules = date_rules(translator.builder)
-            return TypedSql(
-                as_date(e, rules), SqlType("date", zero=e.type.zero if e.type.temporal else zero_date_level(rules))
-            )
-        case "DATETIME" | "TIMESTAMP":
-            digits = arguments[0] if arguments else 0
-            rules = date_rules(translator.builder)
-            zero = e.type.zero if e.type.temporal else zero_date_level(rules)
-            sql = f"my_{_fraction_rule(rules)}_datetime({as_datetime(e, rules)}, {digits})"
-            return TypedSql(sql, SqlType("datetime", scale=digits, zero=zero))
-        case "TIME":
-            digits = arguments[0] if arguments else 0
-            rule = _fraction_rule(date_rules(translator.builder))
-            return TypedSql(f"my_{rule}_time({as_time(e)}, {digits})", types.time(digits))
-        case "YEAR":
-            return TypedSql(_cast_year(e), types.INT)
-        case "USER-DEFINED" if (name := _geometry_type_name(target)) in GEOMETRY_TYPES:
-            return TypedSql(f"my_geometry_cast({as_blob(e)}, '{name}')", types.from_column_type(ColumnType(name)))
-        case "JSON" if e.type.is_geometry:
-            return TypedSql(as_json(e), types.JSON)
-        case "JSON":
-            if e.type.kind in ("string", "binary"):
-                return TypedSql(f"my_json_normal({as_string(e)})", types.JSON)
-            return TypedSql(as_json(e), types.JSON)
-    raise unsupported(f"CAST AS {kind}")
+@lowers(BoundCast)
+def _lower_cast(lowering: Lowering, node: BoundCast) -> TypedSql:
+    return cast(lowering.settings, lowering.lower(node.args[0]), node)
 
 
-def _cast_binary(e: TypedSql, length: int) -> TypedSql:
-    if length > MAX_CAST_LENGTH:
-        raise mysql_error(1439, "cast as char", MAX_CAST_LENGTH)
-    sql = guard_padding("cast_as_binary", as_blob(e), length, lambda data, n: f"my_binary_cast({data}, {n}, {WARN})")
-    return TypedSql(sql, types.BINARY, is_implicit=True)
+def cast(settings: SessionSettings, e: TypedSql, node: BoundCast) -> TypedSql:
+    """Apply the cast `node` to `e`."""
+    if node.target != "string":
+        return with_sql(node, _cast_to_other(settings.date_rules, e, node))
+    e = check_utf8(settings, e, node.charset or settings.collation_connection.partition("_")[0])
+    sql = as_string(e := e if node.charset is None else convert_charset(e, node.charset))
+    if node.length is not None:
+        sql = f"my_char_cast({sql}, {min(node.length, MAX_CAST_LENGTH)}, {WARN})"
+    return with_sql(node, sql, collated=e.collated and e.type.kind == "string")
+
+
+def _cast_to_other(rules: DateRules, e: TypedSql, node: BoundCast) -> str:
+    t, rounding = node.type, "truncate" if rules.truncates_fractions else "round"
+    match node.target:
+        case "int" | "uint":
+            return (cast_signed if t.kind == "int" else _cast_unsigned)(numeric_operand(e))
+        case "binary" if node.length is not None:
+            return guard_padding(
+                "cast_as_binary", as_blob(e), node.length, f"my_binary_cast({{}}, {{}}, {WARN})".format
+            )
+        case "decimal":
+            e = numeric_operand(e, whole=False)
+            return _cast_wide(e, t) if t.kind == "wide" else _cast_decimal(e, t).sql
+        case "float":
+            return f"CAST({as_double(e)} AS FLOAT)"
+        case "date":
+            return as_date(e, rules)
+        case "datetime" | "time":
+            return f"my_{rounding}_{t.kind}({as_time(e) if t.kind == 'time' else as_datetime(e, rules)}, {t.scale})"
+        case "year":
+            return _cast_year(e)
+        case "geometry":
+            return f"my_geometry_cast({as_blob(e)}, '{types.result_type(t).name}')"
+        case "json" if e.type.kind in ("string", "binary") and not e.type.is_geometry:
+            return f"my_json_normal({as_string(e)})"
+    return cast_to(e, t)
+
+
+def _cast_wide(e: TypedSql, t: SqlType) -> str:
+    n = e if e.type.textual else as_number(e)
+    text = f"CAST({n.sql} AS VARCHAR)" if n.type.kind == "decimal" else as_exact_string(n)
+    return f"my_wide(my_dec({text}, {t.precision}, {t.scale}, {WARN}))"
 
 
 def _cast_year(e: TypedSql) -> str:
@@ -293,5 +229,20 @@ def cast_to(e: TypedSql, t: SqlType) -> str:
     return e.sql
 
 
-def _fraction_rule(rules: DateRules) -> str:
-    return "truncate" if rules.truncates_fractions else "round"
+@lowers("collate")
+def _lower_collate(lowering: Lowering, node: BoundExpr) -> TypedSql:
+    return apply_collation(lowering.lower(node.args[0]), str(node.type.collation))
+
+
+@lowers("of_column", shares_operands=False)
+def _lower_declared_value(lowering: Lowering, node: BoundExpr) -> str:
+    sql = cast_to(lowering.lower(node.args[0]), node.type)
+    return f"CAST({sql} AS FLOAT)" if node.type.kind == "float" else sql
+
+
+@lowers(ColumnConversion, shares_operands=False)
+def _lower_column_conversion(lowering: Lowering, node: ColumnConversion) -> str | TypedSql:
+    e = lowering.lower(node.args[0])
+    if node.target not in ("string", "binary"):
+        return json_number_string(e, False) if e.type.kind == "json" else as_number(e)
+    return as_blob(e) if e.type.kind == "string" else as_stored_string(e)

@@ -6,20 +6,13 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.collations.keys import (
     is_accent_sensitive,
-    is_binary_collation,
-    is_case_sensitive,
-    is_language_collation,
     pads_space,
     sorts_by_code_point,
 )
 from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower.duckdb.expression import CONNECTION_COLLATION, TypedSql, as_json, as_number, enum_position
-
-
-def is_ci(collation: str | None) -> bool:
-    return not is_binary_collation(collation or CONNECTION_COLLATION) and not is_case_sensitive(collation)
-
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, enum_position
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, is_ci, is_implicit_collation, is_irregular
 
 #: The only collation that a DuckDB expression may carry implicitly (`TypedSql.collated`): DuckDB refuses to mix
 #: several.
@@ -28,17 +21,6 @@ _IMPLICIT_COLLATION = "NOCASE.NOACCENT"
 
 def duckdb_collation(collation: str | None) -> str:
     return "NOCASE" if is_accent_sensitive(collation) else _IMPLICIT_COLLATION
-
-
-def is_implicit_collation(collation: str | None) -> bool:
-    """Return True if the collation maps to the one that DuckDB expressions may carry implicitly."""
-    return is_ci(collation) and duckdb_collation(collation) == _IMPLICIT_COLLATION
-
-
-def is_irregular(e: TypedSql) -> bool:
-    """Return True if DuckDB's own collations may compare the string `e` unlike its MySQL collation."""
-    collation = e.type.collation or CONNECTION_COLLATION
-    return is_language_collation(collation) or (e.type.irregular and not is_binary_collation(collation))
 
 
 def strip_collation(sql: str) -> str:
@@ -99,14 +81,9 @@ def string_sort_key(e: TypedSql) -> str:
     return collated_sql(replace(e, sql=text_)) if sorts_by_code_point(collation) else sort_key_call(text_, collation)
 
 
-def is_local_timestamp(e: TypedSql) -> bool:
-    """Return True for a TIMESTAMP column that is converted to a time zone with daylight saving time."""
-    return e.origin is not None and e.type.is_timestamp and e.sql.startswith("my_convert_tz(")
-
-
 def sort_key(e: TypedSql) -> str:
-    if e.origin is not None and is_local_timestamp(e):
-        return sort_key(TypedSql(e.origin.sql, e.type))  # the instant, also where the local time repeats
+    if e.utc_sql:
+        return sort_key(TypedSql(e.utc_sql, e.type))  # the instant, also where the local time repeats
     if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "enum":
         return enum_position(e)
     if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "set":

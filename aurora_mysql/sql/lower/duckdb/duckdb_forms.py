@@ -10,7 +10,6 @@ That repeats the argument, so for a long argument only the UDF call is returned.
 
 from __future__ import annotations
 
-import math
 import re
 
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
@@ -21,7 +20,7 @@ MAX_REPEATED_LENGTH = 400
 #: The placeholder in all SQL that may warn (`expression.WARN`). Such SQL must not be repeated.
 _WARNS = "\x01W\x01"
 #: Delimits a numbered placeholder that replaces the SQL of a long argument; see
-#: :mod:`aurora_mysql.sql.bind.common_subexpressions`.
+#: :mod:`aurora_mysql.sql.lower.duckdb.common_subexpressions`.
 SUBEXPRESSION_MARK = "\x02"
 
 _DAY = r"(000[1-9]|00[1-9][0-9]|0[1-9][0-9]{2}|[1-9][0-9]{3})-[0-9]{2}-[0-9]{2}"
@@ -110,35 +109,6 @@ def substring_index(value: str, delimiter: str, count: int) -> str:
     if abs(count) == 1:
         return f"{parts}[{count}]"
     return f"array_to_string({parts}[{f':{count}' if count > 0 else f'{count}:'}], {delimiter})"
-
-
-#: The regular expression syntax that means the same in DuckDB and ICU: characters, sets, groups, quantifiers.
-_PORTABLE_REGEX = re.compile(
-    r"""\^? (?: [A-Za-z0-9\ _@,:;=/%&#!~<>"'.|-] | \\[.*+?()|/@-] | \[\^?[A-Za-z0-9\ _@.,:;/%&#!+*-]+\] | \((?!\?) | \)
-        | (?<![*+?{(|^]) (?:[*+?] | \{[0-9]{1,2}(?:,[0-9]{0,2})?\}) )+ \$?""",
-    re.VERBOSE,
-)
-_LINE_ENDS = r"\n-\r\x{85}\x{2028}\x{2029}"
-_COUNTED = re.compile(r"(\)?)\{([0-9]+),?([0-9]*)\}")
-#: DuckDB refuses a pattern with more repetitions, and Python's parser one whose groups are nested much deeper.
-_MAX_REGEX_COPIES, _MAX_REGEX_GROUPS = 1000, 100
-
-
-def try_native_regex(pattern: str) -> str | None:
-    """Return `pattern` for DuckDB's regexp_matches, or None if it could match differently than in ICU."""
-    if not _PORTABLE_REGEX.fullmatch(pattern) or any(set_syntax in pattern for set_syntax in ("&&", "--", "[:")):
-        return None
-    counts = [(group, max(int(low), int(high or 0), 1)) for group, low, high in _COUNTED.findall(pattern)]
-    copies = math.prod(count for group, count in counts if group) * (sum(n for group, n in counts if not group) or 1)
-    if copies > _MAX_REGEX_COPIES or pattern.count("(") > _MAX_REGEX_GROUPS:
-        return None
-    try:
-        re.compile(pattern)
-    except re.error:
-        return None
-    # In ICU '.' matches no line end, and '$' also matches before a final one.
-    forms = {".": f"[^{_LINE_ENDS}]", "$": rf"(?:\r\n|[{_LINE_ENDS}])?\z"}
-    return re.sub(r"\\.|\[[^\]]*\]|[.$]", lambda term: forms.get(term[0], term[0]), pattern)
 
 
 #: Numeric STR_TO_DATE specifiers, with DuckDB's strptime specifier and the number of digits.

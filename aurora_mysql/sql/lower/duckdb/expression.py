@@ -11,30 +11,23 @@ from aurora_mysql.catalog.values.json_tags import JsonTag
 from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, encode_zero_date
 from aurora_mysql.engine.rows.case_stats import SingleCase
-from aurora_mysql.sql.bound_tree.tree import BranchValue, Expr
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam, SessionSource, number_warning, string_double
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.literals import number_warning, string_double
+from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type
+from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _Converted = TypeVar("_Converted", str, "TypedSql")
 
-#: The connection collation: that of string literals.
-CONNECTION_COLLATION = "utf8mb4_0900_ai_ci"
 #: The placeholder for the session's diagnostics in calls of UDFs that may warn. `Builder.finish` binds it.
 WARN = "\x01W\x01"
 #: The placeholder for the session in calls of long-running UDFs that never warn.
 SESSION = "\x01S\x01"
 #: Midnight of the statement's day in the session's time zone.
 TODAY = "date_trunc('day', CAST(\x01D\x01 AS TIMESTAMP))"
-
-
-class _Missing:
-    pass
-
-
-MISSING = _Missing()
 
 
 @dataclass(slots=True)
@@ -45,64 +38,37 @@ class BranchText:
     shown: str
     #: The SQL of the text that a document or a string column gets.
     stored: str
-    #: The expression with both texts in the bound tree, if the row executor can compute them.
-    bound: BranchValue | None = None
 
 
-@dataclass(slots=True)
-class TypedSql:
-    """The DuckDB SQL of an expression, with its MySQL type."""
+@dataclass(slots=True, eq=False)
+class TypedSql(Typed):
+    """The DuckDB SQL of an expression, which may contain placeholders, with its MySQL type."""
 
-    #: The DuckDB SQL, which may contain placeholders.
     sql: str
-    #: The MySQL type.
     type: SqlType
-    #: For a parameterized literal, its index among the statement's literals.
-    param_index: int | None = None
-    #: The value, if the expression is a literal.
-    value: Any = MISSING
     #: DuckDB already applies the (case-insensitive) collation to `sql`.
     collated: bool = False
-    #: The collation comes from a COLLATE clause.
-    explicit: bool = False
-    #: The value is a computed binary string with the coercibility of a column, such as the result of a CAST.
-    is_implicit: bool = False
     #: For a bare column, its hidden collation key column, if any.
     key_sql: str = ""
-    #: For a bare column, its display name.
-    name: str = ""
-    #: For a bare column, its `RelationColumn`.
-    origin: Any = None
-    #: For a parameterized string literal, binds it through a conversion and returns the placeholder.
+    #: For a TIMESTAMP column that is converted to the session's time zone, the stored value.
+    utc_sql: str = ""
+    #: For a literal that is read from a parameter, binds it through a conversion and returns the placeholder.
     bind: Callable[[ConvertedParam], str] | None = None
-    #: The value is a system constant such as USER() or VERSION(), which affects coercibility.
-    is_system_constant: bool = False
     #: The same exact number computed with 18 digits: faster, but it fails on overflow.
     narrow_sql: str = ""
     #: The same wide decimal computed with 38 digits: faster, but it fails on overflow.
     fitted_sql: str = ""
     #: Set for a column, or a substring of one, whose letters all have one case, so equality can be bytewise.
     one_case: SingleCase | None = None
-    #: The value is a string produced by DATE_ADD() or similar. As a number it is the date's digits.
-    is_date_string: bool = False
-    #: That string may be a time instead of a date, as with ADDTIME() on a string.
-    may_be_time: bool = False
-    #: The literal stands for a `?` of a prepared statement.
-    is_placeholder: bool = False
-    #: The same expression in the bound tree. A changed copy has none until the binder gives it one.
-    bound: Expr | None = field(default=None, init=False)
-    #: For a binary literal that is valid UTF-8, the same literal as a character string.
+    #: The SQL of `BoundExpr.as_text`.
     as_text: TypedSql | None = field(default=None, init=False)
-    #: Set for a value that is constant during an execution, such as a variable: reads it from the session.
-    read_value: SessionSource | None = field(default=None, init=False)
-    #: The expression is a call of a built-in function's Python body, to which its DuckDB hook has added nothing.
-    is_udf_call: bool = field(default=False, init=False)
     #: Set for a DECIMAL whose scale depends on the row. A changed copy has the scale of its type.
     branch_text: BranchText | None = field(default=None, init=False)
 
-    @property
-    def is_literal(self) -> bool:
-        return not isinstance(self.value, _Missing)
+
+def with_sql(e: Typed, sql: str, **fields: Any) -> TypedSql:
+    """Return `sql` with the type and the facts of `e`, and with further `fields` of `TypedSql`."""
+    return TypedSql(sql, e.type, **e.copy_facts(), **fields)
 
 
 def text_literal(value: str) -> str:
@@ -218,10 +184,8 @@ def as_exact_string(n: TypedSql) -> str:
 
 
 def round_to_display_scale(e: TypedSql) -> TypedSql:
-    if e.type.display_scale is None or e.type.kind != "decimal":
-        return e
-    t = types.decimal(e.type.precision - e.type.scale + e.type.display_scale + 1, e.type.display_scale)
-    return TypedSql(f"CAST({e.sql} AS {types.duckdb_type(t)})", t)
+    t = derive_displayed_type(e.type)
+    return e if t is e.type else TypedSql(f"CAST({e.sql} AS {types.duckdb_type(t)})", t)
 
 
 def as_blob(e: TypedSql) -> str:
@@ -240,11 +204,6 @@ def bit_bytes(e: TypedSql) -> TypedSql:
     return TypedSql(f"from_hex(lpad(hex({e.sql}), {digits}, '0'))", types.BINARY)
 
 
-def _is_number(e: TypedSql) -> bool:
-    """Return True for a hexadecimal or bit literal, which is a number in a numeric context."""
-    return e.type.kind == "binary" and isinstance(e.value, bytes) and len(e.value) <= 8
-
-
 def numeric_operand(e: TypedSql, *, whole: bool = True) -> TypedSql:
     """Prepare `e` for a caller that parses strings as numbers itself.
 
@@ -252,11 +211,7 @@ def numeric_operand(e: TypedSql, *, whole: bool = True) -> TypedSql:
     """
     if e.type.kind == "json":
         return json_number_string(e, whole)
-    return (
-        as_number(e)
-        if _is_number(e) or (e.type.declared is not None and e.type.declared.name in ("enum", "set"))
-        else e
-    )
+    return as_number(e) if e.is_hex_number or e.type.is_enum_or_set else e
 
 
 @writes_operand_once
@@ -277,61 +232,50 @@ def json_number_string(e: TypedSql, whole: bool) -> TypedSql:
 
 @writes_operand_once
 def as_number(e: TypedSql) -> TypedSql:
-    """Convert to a number: exact types are unchanged, strings become DOUBLE and dates YYYYMMDD."""
-    match e.type.kind:
-        case "bool":
-            return TypedSql(f"CAST({e.sql} AS BIGINT)", SqlType("int", precision=1))
-        case "json":
-            return as_number(json_number_string(e, False))
-        case "string":
-            if e.type.declared is not None and e.type.declared.name == "enum":
-                return TypedSql(enum_position(e), types.INT)
-            if e.type.declared is not None and e.type.declared.name == "set":
-                bits = f"my_set_number({e.sql}, {text_literal(','.join(e.type.declared.values))})"
-                is_signed = len(e.type.declared.values) < 64
-                return TypedSql(f"CAST({bits} AS BIGINT)", types.INT) if is_signed else TypedSql(bits, types.UINT)
-            if e.param_index is not None and e.bind is not None:
-                # Convert once, at bind time. A conversion inside the query would warn for every reference.
-                return TypedSql(
-                    f"CAST({e.bind(ConvertedParam(e.param_index, string_double, number_warning))} AS DOUBLE)",
-                    types.DOUBLE,
-                )
-            if e.is_date_string:
-                return TypedSql(f"my_date_digits({e.sql}, {WARN})", types.DOUBLE)
-            return TypedSql(duckdb_forms.string_to_double(e.sql, f"my_num({e.sql}, {_get_token(e)})"), types.DOUBLE)
-        case "binary":
-            if _is_number(e):
-                assert isinstance(e.value, bytes)
-                return TypedSql(f"CAST({int.from_bytes(e.value, 'big')} AS UBIGINT)", types.UINT)
-            return TypedSql(f"my_num(my_btext({e.sql}), {_get_token(e)})", types.DOUBLE)
-        case "date":
-            if e.type.zero:
-                return TypedSql(f"CAST({zero_dates.number(e.sql, 'date')} AS BIGINT)", types.INT)
-            return TypedSql(f"CAST(strftime({e.sql}, '%Y%m%d') AS BIGINT)", types.INT)
-        case "datetime":
-            if e.type.scale:
-                text_ = f"my_date_format({e.sql}, '%Y%m%d%H%i%s.%f')"
-                return TypedSql(f"CAST({text_} AS DECIMAL(20,{e.type.scale}))", types.decimal(20, e.type.scale))
-            if e.type.zero:
-                clock = f"hour({e.sql}) * 10000 + minute({e.sql}) * 100 + second({e.sql})"
-                whole = f"({zero_dates.number(e.sql, 'datetime')}) * 1000000 + {clock}"
-                return TypedSql(f"CAST({whole} AS BIGINT)", types.INT)
-            return TypedSql(f"CAST(strftime({e.sql}, '%Y%m%d%H%M%S') AS BIGINT)", types.INT)
-        case "time":
-            if e.type.scale:
-                return TypedSql(
-                    f"CAST(my_time_num({e.sql}) AS DECIMAL(13,{e.type.scale}))", types.decimal(13, e.type.scale)
-                )
-            return TypedSql(f"CAST(my_time_num({e.sql}) AS BIGINT)", types.INT)
-        case "bit":
-            return TypedSql(e.sql, types.UINT)
-        case "float":
-            return TypedSql(f"CAST({e.sql} AS DOUBLE)", types.computed_double([e.type]))
-        case "null":
-            return TypedSql("CAST(NULL AS DOUBLE)", types.INTEGRAL_DOUBLE)
-    if e.branch_text is not None:
-        return replace(e)
-    return e if e.type.declared is None or not e.type.declared.zerofill else TypedSql(e.sql, e.type.without_zerofill())
+    """Convert to a number of the type that `derive_number_type` gives."""
+    t = derive_number_type(e)
+    if t is e.type:
+        return e if e.branch_text is None else replace(e)
+    if e.type.kind == "json":
+        return as_number(json_number_string(e, False))
+    if e.type.textual:
+        return TypedSql(_parse_number(e, t), t)
+    if e.type.temporal or e.type.kind in ("bool", "float", "null"):
+        value = _write_digits(e) if e.type.temporal else "NULL" if e.type.kind == "null" else e.sql
+        return TypedSql(f"CAST({value} AS {types.duckdb_type(t)})", t)
+    return TypedSql(e.sql, t)
+
+
+def _parse_number(e: TypedSql, t: SqlType) -> str:
+    if e.is_hex_number:
+        return f"CAST({int.from_bytes(e.value, 'big')} AS UBIGINT)"
+    if e.type.kind == "binary":
+        return f"my_num(my_btext({e.sql}), {_get_token(e)})"
+    if e.type.declared is not None and e.type.declared.name == "set":
+        bits = f"my_set_number({e.sql}, {text_literal(','.join(e.type.declared.values))})"
+        return f"CAST({bits} AS BIGINT)" if t.kind == "int" else bits
+    if e.type.is_enum_or_set:
+        return enum_position(e)
+    if e.param_index is not None and e.bind is not None:
+        # Convert once, at bind time. A conversion inside the query would warn for every reference.
+        return f"CAST({e.bind(ConvertedParam(e.param_index, string_double, number_warning))} AS DOUBLE)"
+    if e.is_date_string:
+        return f"my_date_digits({e.sql}, {WARN})"
+    return duckdb_forms.string_to_double(e.sql, f"my_num({e.sql}, {_get_token(e)})")
+
+
+def _write_digits(e: TypedSql) -> str:
+    """Return the digits of a date or a time, as a number or a string."""
+    if e.type.kind == "time":
+        return f"my_time_num({e.sql})"
+    if e.type.kind == "date":
+        return zero_dates.number(e.sql, "date") if e.type.zero else f"strftime({e.sql}, '%Y%m%d')"
+    if e.type.scale:
+        return f"my_date_format({e.sql}, '%Y%m%d%H%i%s.%f')"
+    if e.type.zero:
+        clock = f"hour({e.sql}) * 10000 + minute({e.sql}) * 100 + second({e.sql})"
+        return f"({zero_dates.number(e.sql, 'datetime')}) * 1000000 + {clock}"
+    return f"strftime({e.sql}, '%Y%m%d%H%M%S')"
 
 
 def _get_token(e: TypedSql) -> str:

@@ -1,35 +1,49 @@
-"""Takes DuckDB's ORDER BY terms apart, and combines them."""
+"""The terms of DuckDB's ORDER BY."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-
-_DIRECTION_SUFFIXES = (" NULLS FIRST", " NULLS LAST", " ASC", " DESC")
-
-
-def split_term(term: str) -> tuple[str, str]:
-    """Return the key of an ORDER BY term, and the words that follow it."""
-    key = term
-    for suffix in _DIRECTION_SUFFIXES:
-        key = key.removesuffix(suffix)
-    return key, term[len(key) :]
+from typing import NamedTuple
 
 
-def combine_terms(terms: Sequence[str]) -> str:
+class SortTerm(NamedTuple):
+    """Sorts by the SQL `key`, or by the select item with that number. As in MySQL, NULL is the lowest value."""
+
+    key: str | int
+    descends: bool = False
+
+    @property
+    def direction(self) -> str:
+        return "DESC NULLS LAST" if self.descends else "ASC NULLS FIRST"
+
+    def qualify(self, alias: str) -> SortTerm:
+        """Return the term for a key that is a column of the table `alias`."""
+        return SortTerm(f"{alias}.{self.key}", self.descends)
+
+    def inline(self, items: Sequence[str]) -> SortTerm:
+        """Return the term with the SQL of a select item in place of its number."""
+        return SortTerm(items[self.key - 1], self.descends) if isinstance(self.key, int) else self
+
+
+def write_order_by(terms: Sequence[SortTerm]) -> str:
+    """Return the clause with a leading space, or '' if there are no terms."""
+    return f" ORDER BY {', '.join(f'{term.key} {term.direction}' for term in terms)}" if terms else ""
+
+
+def combine_terms(terms: Sequence[SortTerm]) -> str:
     """Return the SQL of one value that sorts like all of `terms`."""
-    pairs = map(split_term, terms)
-    parts = (f"{key}, '{'DESC NULLS LAST' if 'DESC' in direction else 'ASC NULLS FIRST'}'" for key, direction in pairs)
+    parts = (f"{term.key}, '{term.direction}'" for term in terms)
     return f"create_sort_key({', '.join(parts)})"
 
 
-def combine_as_bytes(terms: Sequence[str], rank: int = 0) -> str:
+def combine_as_bytes(terms: Sequence[SortTerm], rank: int = 0) -> str:
     """Return the SQL of a BLOB that sorts by `rank` and `terms`. DuckDB makes a key of up to eight bytes an integer."""
-    return combine_terms([f"CAST({rank} AS BIGINT)", *terms])
+    return combine_terms([SortTerm(f"CAST({rank} AS BIGINT)"), *terms])
 
 
-def order_by_first_row(terms: Sequence[str], *, is_plain_key: bool = False) -> list[str]:
+def order_by_first_row(terms: Sequence[SortTerm], *, is_plain_key: bool = False) -> list[SortTerm]:
     """Return the terms that sort groups by their first rows. `is_plain_key` if `terms` are integers and never NULL."""
     if len(terms) == 1 and is_plain_key:
-        key, direction = split_term(terms[0])
-        return [f"{'max' if 'DESC' in direction else 'min'}({key}){direction}"]
-    return [f"min({combine_terms(terms)})"] if terms else []
+        key, descends = terms[0]
+        return [SortTerm(f"{'max' if descends else 'min'}({key})", descends)]
+    return [SortTerm(f"min({combine_terms(terms)})")] if terms else []

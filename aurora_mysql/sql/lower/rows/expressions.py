@@ -12,11 +12,14 @@ from typing import Any
 from aurora_mysql.catalog.collations.keys import is_binary_collation, pads_space
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.operators import DuckDBCall
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run, Source
-from aurora_mysql.sql.lower.duckdb.parameters import Now, bind_sources
+from aurora_mysql.sql.context.statement_values import Now
+from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.lower.rows.assembler import Assembler, Buffer, Label, Register
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, TableUse
+from aurora_mysql.sql.lower.rows.single_node import lower_single_node
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
@@ -60,7 +63,7 @@ class ExpressionCompiler(ABC):
         self.columns: dict[tuple[Source | tree.Block, int], Register] = {}
         self.known: dict[Expr, Register] = {}
         self.merged: dict[Source, Select] = {}
-        self.fallbacks: Mapping[Expr, tree.PythonCall] = {}
+        self.fallbacks: Mapping[Expr, DuckDBCall] = {}
         self.parameters: dict[int, Register] = {}
         self.locks: Mapping[tree.TableSource, Lock] | None = None
         self.keeps_order, self.has_packed_lists = True, False
@@ -106,7 +109,7 @@ class ExpressionCompiler(ABC):
             code.emit("OnFailure", None)
             code.emit("Jump", end)
             code.place(failure)
-            code.emit("Copy", result, self.request(fallback.function, self.compile_all(fallback.operands)))
+            code.emit("Copy", result, self.request(lower_single_node(fallback), self.compile_all(fallback.operands)))
         return result
 
     @contextmanager
@@ -158,6 +161,10 @@ class ExpressionCompiler(ABC):
     def _compile_python_call(self, expr: tree.PythonCall) -> Register:
         self.code.needs_python |= not expr.function.is_pure
         return self.request(expr.function, self.compile_all(expr.operands))
+
+    def _compile_duckdb_call(self, expr: DuckDBCall) -> Register:
+        self.code.needs_python = True
+        return self.request(lower_single_node(expr), self.compile_all(expr.operands))
 
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:
         return self.code.compute("Request", self.code.add_call(function), arguments)
@@ -325,6 +332,7 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     tree.Random: lambda compiler, _: compiler.code.compute("Random"),
     tree.ColumnRef: ExpressionCompiler._compile_column,
     tree.RollupKey: ExpressionCompiler._compile_rollup_key,
+    DuckDBCall: ExpressionCompiler._compile_duckdb_call,
     tree.PythonCall: ExpressionCompiler._compile_python_call,
     tree.TextSearch: ExpressionCompiler._compile_text_search,
     tree.Relevance: ExpressionCompiler._compile_relevance,

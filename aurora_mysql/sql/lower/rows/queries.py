@@ -8,6 +8,7 @@ from datetime import tzinfo
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.operators import DuckDBCall
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, Select, SetOperation
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run
 from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler, Buffer, Register
@@ -19,7 +20,7 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 
 #: See `ExpressionCompiler.fallbacks`.
-Fallbacks = Mapping[Expr, tree.PythonCall]
+Fallbacks = Mapping[Expr, DuckDBCall]
 _Row = Callable[[], list[Register]]
 
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
@@ -145,5 +145,5 @@ def infer_expression_type(run: DdlRun, table: Table, expression: str) -> ColumnT
     sql = f"SELECT {expression} FROM {backtick(table.name)}"
     catalog = Catalog(tables={(table.database, table.name): table})
     plan_ctx = PlanContext(catalog, table.database, run.ctx, run.engine, run.services, sql, needs=RequiredPrivileges())
-    (output,) = translate_select(parse_one_mysql(sql, []), plan_ctx).outputs
+    (output,) = describe_query(parse_one_mysql(sql, []), plan_ctx)
     return result_type(output.type)

@@ -17,7 +17,7 @@ from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import statement_time
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 

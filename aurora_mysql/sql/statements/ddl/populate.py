@@ -22,12 +22,13 @@ from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.bind.output import OutputColumn
-from aurora_mysql.sql.bind.select import describe_query
+from aurora_mysql.sql.bind.metadata.columns import derive_stored_type
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import diagnostics
+from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.fingerprint import parameterize
@@ -137,7 +138,7 @@ def add_selected_columns(spec: TableSpec, selected: SelectResult) -> TableSpec:
 def _to_column_spec(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     column = output.column
     if column is None or output.table is None:
-        kind = output.stored_type
+        kind = derive_stored_type(output)
         spec = ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation, nullable=nullable)
         is_required = output.view_column is not None and bool(output.view_column.flags & NO_DEFAULT_VALUE)
         if not nullable and not is_required and (output.type.numeric or kind.name in ("varchar", "varbinary")):

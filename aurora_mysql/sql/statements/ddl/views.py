@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import CatalogDelta, View
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.queries import compile_select, describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, mark_metadata_only
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
@@ -78,7 +78,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
     check_text(definition)
     tree = parse_one_mysql(definition, [])
     _mark_own_tables(tree)
-    translate_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
+    compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
     return DdlPlan(plan_ctx, lambda run: _create(run, spec, plan_ctx))
 
 
@@ -193,7 +193,7 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> tupl
         spec.definition,
         needs=RequiredPrivileges(),
     )
-    result_names = [c.name for c in translate_select(tree, inner).columns]
+    result_names = [c.name for c in describe_query(tree, inner)]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
     return tuple(names), mark_view_text(_expand_star(spec.definition, tree, result_names), tree)

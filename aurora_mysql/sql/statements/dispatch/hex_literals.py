@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.lower.duckdb.operators import COMPARISONS
 
 _BINARY_TYPES = frozenset(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"))
 

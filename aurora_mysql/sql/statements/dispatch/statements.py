@@ -9,8 +9,8 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
-from aurora_mysql.sql.bind.clauses.shown_items import RETURNED
 from aurora_mysql.sql.bind.index_hints import unknown_key
+from aurora_mysql.sql.bind.output import RETURNED
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize

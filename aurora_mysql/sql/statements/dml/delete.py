@@ -15,8 +15,10 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.compiler.compiled_query import TargetQuery
+from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -43,7 +45,13 @@ class DeletePlan:
     needs_transaction = True
 
     def __init__(
-        self, plan_ctx: PlanContext, query: RowsSql, stateful: StatefulWrite | None, *, ignore: bool, is_joined: bool
+        self,
+        plan_ctx: PlanContext,
+        query: TargetQuery,
+        stateful: StatefulWrite | None,
+        *,
+        ignore: bool,
+        is_joined: bool,
     ) -> None:
         self._services, self.query, self._stateful, self.ignore = plan_ctx.services, query, stateful, ignore
         self.columns: list[ResultColumn] | None = None
@@ -133,9 +141,10 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     inner.set("joins", None)
     shared, exclusive = Lock("S", at_read_committed=True), Lock("X", at_read_committed=True, is_required=True)
     locks = LockRules(shared if names else exclusive, shared, {name.lower(): exclusive for name in names or ()})
-    query = translate_rows_query(
-        inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state, locks=locks
+    rows = bind_target_rows(
+        inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state
     )
+    query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
     plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
     plan.repeats_search = (

@@ -9,7 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
-from aurora_mysql.sql.bind.table_rows.target_rows import find_first_table
+from aurora_mysql.sql.bind.target_rows import find_first_table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.registry import SAME_STRING

@@ -9,14 +9,14 @@ from dataclasses import replace
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.clauses.cte import with_clause
+from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
-from aurora_mysql.sql.bind.select import new_translator
+from aurora_mysql.sql.bind.scope import ResolvedNames, Scope
+from aurora_mysql.sql.bind.statement import StatementBinder
+from aurora_mysql.sql.bound_tree.relations import Relation as Relation
+from aurora_mysql.sql.bound_tree.relations import RelationColumn as RelationColumn
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.lower.duckdb.scope import Relation as Relation
-from aurora_mysql.sql.lower.duckdb.scope import RelationColumn as RelationColumn
-from aurora_mysql.sql.lower.duckdb.scope import ResolvedNames, Scope
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.dialect import DEFAULT_OF
@@ -34,8 +34,8 @@ class Names:
     def __init__(self, root: exp.Expression, plan_ctx: PlanContext) -> None:
         # The planner binds the rewritten statement again, and pins the literals that its plan depends on.
         self._plan_ctx = replace(plan_ctx, pinned_params=set(), sized_params=set(), inlined_params=None, headings={})
-        self._binder = new_translator(root, self._plan_ctx)
-        self._found = self._binder.builder.found_names = ResolvedNames()
+        self._queries = StatementBinder(root, self._plan_ctx)
+        self._found = self._queries.context.found_names = ResolvedNames()
         self._first = self._last = Scope(database=plan_ctx.database)
         #: The added tables, in the order of the text.
         self.relations: list[Relation] = []
@@ -43,13 +43,13 @@ class Names:
     def add_ctes(self, with_: exp.Expression | None) -> None:
         if with_ is not None:
             with self._binding():
-                self._first.ctes = with_clause(self._binder, with_, None)[0].ctes
+                self._first.ctes = bind_with(self._queries, with_, None)[0].ctes
 
     def add_joined(self, source: exp.Expression) -> None:
         """Add one scope for a table and those that are joined to it."""
         scope = Scope(parent=self._first, database=self._plan_ctx.database)
         with self._binding():
-            FromClause(self._binder, scope).translate(source, [])
+            FromClause(self._queries, scope).bind(source, [])
         self._append(scope)
 
     def add_table(self, node: exp.Expression, synonyms: Mapping[str, str] | None = None) -> Relation:
@@ -75,7 +75,7 @@ class Names:
     def add_query(self, select: exp.Select) -> list[tuple[exp.Expression | None, str, RelationColumn | None]]:
         """Add a scope for the tables of a query, and return its `Scope.entries`."""
         with self._binding():
-            self._binder.query(select, None)
+            self._queries.query(select, None)
         scope = self._found.scopes[id(select)]
         self._append(Scope(relations=scope.relations, star=scope.star, merged=scope.merged))
         return list(scope.entries)
@@ -98,7 +98,7 @@ class Names:
         self._first.clause = clause
         try:
             with self._binding():
-                self._binder.translator.expr(node, self._first)
+                self._queries.binder.bind(node, self._first)
         finally:
             for call, null in calls:
                 null.replace(call)
@@ -131,7 +131,7 @@ class Names:
             return None
         if id(query) not in self._found.scopes and (parent := self._find_scope(query)) is not None:
             with self._binding():  # the binder has seen only a copy
-                self._binder.query(query, parent)
+                self._queries.query(query, parent)
         return self._found.scopes.get(id(query))
 
     def list_references(self, node: exp.Expression) -> list[Reference]:

@@ -11,8 +11,8 @@ from sqlglot import exp
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
 from aurora_mysql.sql.bound_tree.tree import Expr, Run
+from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
@@ -36,9 +36,9 @@ def begin_stateful_write(statement: exp.Expression, source: exp.Expression, effe
 class StatefulWrite:
     """The programs of a write. Their inputs are the extra items of `query`, which finds the target rows."""
 
-    def __init__(self, state: StatefulStatement, query: RowsSql, width: int, plan_ctx: PlanContext) -> None:
+    def __init__(self, state: StatefulStatement, query: TargetQuery, width: int, plan_ctx: PlanContext) -> None:
         """Compile the bound conditions and values of `state`. The widest target table has `width` columns."""
-        self._query, self._inputs_start = query, len(query.columns) - len(state.inputs.items)
+        self._query, self._inputs_start = query, query.width - len(state.inputs.items)
         self._read_limit, self._follows_index = read_count(state.limits.get("limit")), state.follows_index
         columns: list[Input] = [(state.inputs.source, at) for at in range(len(state.inputs.items))]
         columns += [(state.new_row, at) for at in range(width)]

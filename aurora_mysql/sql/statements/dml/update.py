@@ -20,8 +20,10 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.compiler.compiled_query import TargetQuery
+from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -82,7 +84,7 @@ class UpdatePlan:
     def __init__(
         self,
         plan_ctx: PlanContext,
-        query: RowsSql,
+        query: TargetQuery,
         targets: dict[str, WritePlan],
         stateful: StatefulWrite | None,
         mode: LockMode,
@@ -289,7 +291,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     shared = Lock("S", at_read_committed=bool(joins))
     written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)
     names = list(targets)
-    query = translate_rows_query(
+    rows = bind_target_rows(
         _strip_joins(source),
         where,
         order,
@@ -300,8 +302,8 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         targets=names,
         with_=with_,
         state=state,
-        locks=LockRules(shared, shared, {name.lower(): written for name in names}),
     )
+    query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in names}))
     width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
     stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)
     starts, writes = {one.alias.lower(): one.start for one in query.targets}, dict[str, WritePlan]()

@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.output import OutputColumn
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import ResultSet, Value

@@ -11,14 +11,14 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.clauses.from_clause import FromClause
-from aurora_mysql.sql.bind.output import bind_item, select_item
-from aurora_mysql.sql.bind.select import new_translator
+from aurora_mysql.sql.bind.clauses.from_clause import bind_stored_table
+from aurora_mysql.sql.bind.output import bind_item, describe_item
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.statement import StatementBinder
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.scope import Scope
 from aurora_mysql.sql.lower.rows.attempt import compute_now
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
@@ -86,22 +86,22 @@ def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanCon
         return None
     own = replace(plan_ctx, sql_text="", pinned_params=set(), sized_params=set(), inlined_params=None, headings={})
     own.stores_values = True
-    selects, scope = new_translator(node, own), Scope(database=plan_ctx.database)
-    selects.builder.is_for_rows_only = True
-    (relation,) = FromClause(selects, scope).base_table(table, table.name, selects.builder.alias()).relations
+    queries, scope = StatementBinder(node, own), Scope(database=plan_ctx.database)
+    queries.context.is_for_rows_only = True
+    relation = bind_stored_table(queries.context, table, table.name).relation
     scope.add(plan_ctx.track_temporary(relation))
     warning_count = len(plan_ctx.ctx.warnings)
     try:
-        e = selects.translator.expr(node, scope)
-        value = bind_item(e, select_item("", e, merged=True)[1])
-        inputs = selects.planner.dependencies.find(value)
+        e = queries.binder.bind(node, scope)
+        value = bind_item(e, describe_item("", e, merged=True))
+        inputs = queries.planner.dependencies.find(value)
         columns = sorted((one for one in inputs if one[0] is relation.source), key=lambda one: one[1])
-        program = compile_function(value, literals, columns, selects.planner, plan_ctx.settings.tzinfo)
+        program = compile_function(value, literals, columns, queries.planner, plan_ctx.settings.tzinfo)
     except (MySQLError, NeedsDuckDB):
         return None
     finally:
         del plan_ctx.ctx.warnings[warning_count:]
-    if not selects.builder.cacheable:
+    if not queries.context.cacheable:
         return None
     calls = [call for call in program.calls if isinstance(call, tree.PythonFunction)]
     return CompiledExpression(

@@ -18,14 +18,14 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.select import translate_select
-from aurora_mysql.sql.bind.table_rows.column_literals import to_column_literal
+from aurora_mysql.sql.bind.column_literals import to_column_literal
+from aurora_mysql.sql.bind.operations.literals import try_literal_bytes
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.functions.column_coercion import of_column
 from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
-from aurora_mysql.sql.lower.duckdb.literals import try_literal_bytes
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import literal_key, measure_literal
@@ -68,8 +68,8 @@ class RowExpression:
         elif self.fast is None and may_query:
             self.pinned = self.literals
             if node.find(exp.Query, exp.Anonymous) is not None:
-                # Translate now, so that the statement records privileges for the tables and functions used.
-                translate_select(
+                # Bind now, so that the statement records privileges for the tables and functions used.
+                bind_statement(
                     _build_query(node.copy(), table, [None] * len(table.columns), plan_ctx.ctx),
                     _make_nested_context(plan_ctx),
                 )

@@ -6,8 +6,8 @@ import sqlglot
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column
+from aurora_mysql.sql.bind.operations.literals import literal_bytes
 from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
-from aurora_mysql.sql.lower.duckdb.literals import literal_bytes
 from aurora_mysql.sql.result import Value
 
 

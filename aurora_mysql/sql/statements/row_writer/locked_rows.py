@@ -28,7 +28,7 @@ from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql
+from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -48,7 +48,7 @@ _KEYS_PER_STEP = 2_000
 
 
 async def find_and_lock_rows(
-    query: RowsSql,
+    query: TargetQuery,
     services: InstanceServices,
     ctx: SessionContext,
     tx: Transaction,

@@ -20,7 +20,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import statement_time
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import check_not_busy

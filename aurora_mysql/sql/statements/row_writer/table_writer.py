@@ -22,8 +22,8 @@ from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.context.statement_values import statement_time, to_session_time
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.lower.duckdb.parameters import statement_time, to_session_time
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Value

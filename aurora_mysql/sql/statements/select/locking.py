@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
 
@@ -17,8 +17,10 @@ from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
-from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.bind.target_rows import select_keys
+from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.compiler.compiled_query import TargetQuery
+from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.lower.rows.attempt import Found
@@ -67,27 +69,16 @@ def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_a
     return LockRules(implied if clause.of else named, implied, {alias.lower(): named for alias in clause.of})
 
 
-def rows_to_lock(ast: exp.Select, clause: LockClause, plan_ctx: PlanContext) -> RowsSql | None:
-    """Return a query for the keys of the rows that the SELECT reads, or None if it reads no base table."""
-    source = ast.args.get("from_")
-    if source is None:
+def find_rows_to_lock(ast: exp.Select, statement: BoundStatement, clause: LockClause) -> TargetQuery | None:
+    """Return a query for the keys of the rows that the bound SELECT reads, or None if it reads no base table."""
+    queries, select = statement
+    if not isinstance(select, BoundSelect) or select.sources is None:
         return None
-    limit = ast.args.get("limit")
-    is_simple = not reads_all_rows(ast)
-    query = translate_rows_query(
-        source.copy(),
-        ast.args.get("where"),
-        ast.args.get("order") if is_simple and _orders_by_columns(ast) else None,
-        None if clause.skip_locked or not is_simple or not _orders_by_columns(ast) else limit,
-        [],
-        plan_ctx,
-        joins=ast.args.get("joins") or [],
-        targets=clause.of or None,
-        with_=ast.args.get("with_"),
-        keys_only=True,
-        offset=ast.args.get("offset"),
-    )
-    return query if query.targets else None
+    if clause.skip_locked:
+        select = replace(select, limit=None)  # the skipped rows don't count
+    applies_order = not reads_all_rows(ast) and _orders_by_columns(ast)
+    rows = select_keys(queries, select, clause.of or None, applies_order=applies_order)
+    return compile_target_rows(rows) if rows.targets else None
 
 
 def reads_all_rows(select: exp.Select) -> bool:
@@ -108,7 +99,7 @@ def _orders_by_columns(ast: exp.Select) -> bool:
 
 
 async def lock_rows(
-    rows: RowsSql,
+    rows: TargetQuery,
     clause: LockClause,
     ctx: SessionContext,
     tx: Transaction,
@@ -157,7 +148,7 @@ async def lock_rows(
 
 
 async def _lock_free_rows(
-    rows: RowsSql, result: Sequence[Row], clause: LockClause, tx: Transaction, limit: int | None
+    rows: TargetQuery, result: Sequence[Row], clause: LockClause, tx: Transaction, limit: int | None
 ) -> list[set[KeyValues]]:
     """Lock rows in order for SKIP LOCKED, stopping once `limit` of them are locked."""
     locked: list[set[KeyValues]] = [set() for _ in rows.targets]

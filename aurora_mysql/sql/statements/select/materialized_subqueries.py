@@ -24,8 +24,8 @@ from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.column_names import ColumnNames
-from aurora_mysql.sql.bind.output import OutputColumn
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -141,7 +141,7 @@ def materialize(select: exp.Select, plan_ctx: PlanContext, planner: Planner) -> 
         query.set("with_", with_)
     outputs = [
         OutputColumn(output.name, types.from_column_type(_storage_type(output.type)))
-        for output in translate_select(plan_ctx.track_temporary(query.copy()), plan_ctx).outputs
+        for output in describe_query(plan_ctx.track_temporary(query.copy()), plan_ctx)
     ]
     columns = [(f"c{i}", _storage_type(output.type)) for i, output in enumerate(outputs, 1)]
     table = MaterializedSubquery(planner(query, plan_ctx), outputs, columns, select.args.get("from_") is None)

@@ -7,10 +7,10 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.output import SelectSql
-from aurora_mysql.sql.bind.select import COUNTED_LIMITS, translate_select
+from aurora_mysql.sql.bind.output import COUNTED_LIMITS, EXACT
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
-from aurora_mysql.sql.bind.subqueries import EXACT
+from aurora_mysql.sql.bind.target_rows import Target
+from aurora_mysql.sql.compiler.queries import MAX_KEPT_CHARS, bind_statement, compile_select, compile_statement
 from aurora_mysql.sql.context.plan import Plan, PlanContext, ReadPlan
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
@@ -25,9 +25,9 @@ from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.select.locking import (
     LockClause,
     choose_lock_rules,
+    find_rows_to_lock,
     lock_clause_of,
     reads_all_rows,
-    rows_to_lock,
 )
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
@@ -40,12 +40,9 @@ from aurora_mysql.sql.statements.select.result_clauses import (
 )
 from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, has_effects
-from aurora_mysql.sql.statements.select.skip_locked import restrict_to_locked
+from aurora_mysql.sql.statements.select.skip_locked import LockedKeys, restrict_to_locked
 from aurora_mysql.sql.statements.select.stateful_plan import plan_stateful
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
-
-#: A plan that keeps its statement's text must not keep longer literals alive.
-_MAX_KEPT_CHARS = 256
 
 
 def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool = False) -> Plan:
@@ -55,7 +52,7 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
     ``INTO @a, @b`` is read from the tree, or from ``ast.meta["into"]`` for the forms that sqlglot can't parse.
 
     Raises:
-        MySQLError: as :func:`aurora_mysql.sql.bind.select.translate_select`.
+        MySQLError: as :func:`aurora_mysql.sql.compiler.queries.bind_statement`.
     """
     if has_effects(ast, plan_ctx):
         planner, select = partial(plan_select, for_write=for_write), unwrap(ast)
@@ -102,41 +99,26 @@ def _plan(
     is_plain = clause is None and not into and not latest and state is None
     if count_all and is_plain:
         ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}
-    skipping = clause is not None and clause.skip_locked and isinstance(ast, exp.Select)
-    locks = None
-    if skipping and rules is not None:
-        # The row executor runs the query as it is written. For DuckDB, it is rewritten below.
-        written = plan_ctx.track_temporary(ast.copy())
-        locks = (
-            translate_select(written, plan_ctx, for_rows=not count_all, locks=rules).locks if state is None else None
-        )
-        rules = None
+    locks, locked, hidden, locked_keys, limits_locks = None, None, 0, list[LockedKeys](), True
+    skipping = False
+    if clause is not None and clause.skip_locked and isinstance(ast, exp.Select):
+        # The row executor runs the query as it is written. For DuckDB, it is rewritten to leave out the skipped rows.
+        written = bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx, takes_locks=True)
+        if rules is not None and state is None:
+            locks = compile_statement(written, for_rows=not count_all, locks=rules).locks
+        skipping, rules, limits_locks = True, None, not reads_all_rows(ast)
+        if (locked := find_rows_to_lock(ast, written, clause)) is not None:
+            hidden, locked_keys = _identify_locked_rows(ast, locked.targets)
     offset_limit = take_offset_and_limit(ast) if count_all or skipping else None
-    locked = None
-    if clause is not None and isinstance(ast, exp.Select):
-        locked = rows_to_lock(ast, clause, plan_ctx)
-    hidden, locked_keys, reads_all = 0, [], False
-    if skipping and locked is not None:
-        assert isinstance(ast, exp.Select)
-        reads_all = reads_all_rows(ast)
-        if reads_all or any(join.side for join in list_joins(ast)):
-            locked_keys = [restrict_to_locked(ast, target) for target in locked.targets]
-    if skipping and locked is not None and not locked_keys:
-        for target in locked.targets:
-            for name in target.table.key_columns:
-                column = exp.column(
-                    exp.to_identifier(name, quoted=True), table=exp.to_identifier(target.alias, quoted=True)
-                )
-                ast.append("expressions", exp.alias_(column, "key"))
-                hidden += 1
+    if state is not None:
+        state.hidden_items = hidden
+    statement = bind_statement(
+        ast, plan_ctx, state=state, takes_locks=rules is not None, runs_calls_first=rules is None and state is None
+    )
+    if clause is not None and not skipping and isinstance(ast, exp.Select):
+        locked = find_rows_to_lock(ast, statement, clause)
     # A retry of an optimistic query would repeat the work that precedes it, such as locking.
-    simple = is_plain and offset_limit is None
-    if simple:
-        select, exact = _translate_with_fallback(ast, plan_ctx, for_rows=True)
-    else:
-        if state is not None:
-            state.hidden_items = hidden
-        select, exact = translate_select(ast, plan_ctx, for_rows=True, state=state, locks=rules), None
+    select = compile_statement(statement, optimistic=is_plain and offset_limit is None, locks=rules)
     program, read_offset = select.program, read_count(ast.args.get("offset"))
     # `RowQuery` tries the program of a plain query. With INTO or a named lock, `SelectPlan` does.
     runs_alone = is_plain and not select.calls
@@ -152,14 +134,13 @@ def _plan(
         locked_rows=locked,
         hidden_keys=hidden,
         locked_keys=locked_keys,
-        limits_locks=not reads_all,
+        limits_locks=limits_locks,
         offset_limit=offset_limit,
         read_offset=read_offset,
         count_all=count_all,
         into=into,
         cacheable=select.cacheable and not locked_keys,
         latest=latest,
-        exact=None if exact is None else SelectPlan(plan_ctx.services, exact, columns, read_offset=read_offset),
     )
     if (
         select.sleep_s
@@ -179,19 +160,18 @@ def _plan(
     return RowQuery(program, general, columns, plan.cacheable)
 
 
-def _translate_with_fallback(
-    ast: exp.Expression, plan_ctx: PlanContext, *, for_rows: bool = False
-) -> tuple[SelectSql, SelectSql | None]:
-    """Return the query and, if it is optimistic, the exact query to fall back to."""
-    select = translate_select(ast, plan_ctx, optimistic=True, for_rows=for_rows)
-    if not select.optimistic:
-        return select, None
-    exact = translate_select(ast, plan_ctx)
-    return (exact, None) if select.sleep_s or select.calls or select.stored_calls else (select, exact)
+def _identify_locked_rows(ast: exp.Select, targets: Sequence[Target]) -> tuple[int, list[LockedKeys]]:
+    """Rewrite a query with SKIP LOCKED, and return the `hidden_keys` and `locked_keys` of its plan."""
+    if reads_all_rows(ast) or any(join.side for join in list_joins(ast)):
+        return 0, [restrict_to_locked(ast, target) for target in targets]
+    keys = [exp.column(name, target.alias, quoted=True) for target in targets for name in target.table.key_columns]
+    for key in keys:
+        ast.append("expressions", exp.alias_(key, "key"))
+    return len(keys), []
 
 
 def _has_short_literals(plan_ctx: PlanContext) -> bool:
-    return all(not isinstance(one, Sized) or len(one) <= _MAX_KEPT_CHARS for one in plan_ctx.params)
+    return all(not isinstance(one, Sized) or len(one) <= MAX_KEPT_CHARS for one in plan_ctx.params)
 
 
 def _with_literal_variants(
@@ -206,11 +186,9 @@ def _with_literal_variants(
         tree = substitute_literals(ast, params)  # a cached plan's tree has no literal values
         needs = RequiredPrivileges()
         context = PlanContext(catalog, database, ctx, services.engine, services, sql_text, params, needs=needs)
-        if first.offset_limit is not None:
-            counted = translate_select(tree, context)
-            return SelectPlan(services, counted, first.columns, offset_limit=first.offset_limit, count_all=True)
-        select, exact = _translate_with_fallback(tree, context)
-        other = None if exact is None else SelectPlan(services, exact, first.columns, read_offset=first.read_offset)
-        return SelectPlan(services, select, first.columns, read_offset=first.read_offset, exact=other)
+        select = compile_select(tree, context, optimistic=first.select.optimistic)
+        plan = SelectPlan(services, select, first.columns, read_offset=first.read_offset)
+        plan.offset_limit, plan.count_all = first.offset_limit, first.count_all
+        return plan
 
     return LiteralVariants(first, literals, plan_ctx.params, make)

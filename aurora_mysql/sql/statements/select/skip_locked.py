@@ -14,10 +14,10 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.redo.record import KeyValues
-from aurora_mysql.sql.bind.output import OutputColumn
-from aurora_mysql.sql.bind.table_rows.target_rows import Target
+from aurora_mysql.sql.bind.target_rows import Target
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.parameters import to_session_time
+from aurora_mysql.sql.context.statement_values import to_session_time
 from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.type_rules import types
 

@@ -13,9 +13,10 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.single_node import describe_operand
+from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.output import EXACT
+from aurora_mysql.sql.bind.row_forms.single_node import describe_supplied
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, OuterReads, StatefulStatement, refuse_form
-from aurora_mysql.sql.bind.subqueries import EXACT
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
@@ -136,7 +137,7 @@ class _Subquery:
         self._variables = set(plan_ctx.assigned_variables)
         query = unwrap(node)
         self._tree = query.copy()
-        described = {id(part): (len(plan_ctx.params) + at, describe_operand(e)) for at, (part, e) in enumerate(reads)}
+        described = {id(part): describe_supplied(len(plan_ctx.params) + at, e) for at, (part, e) in enumerate(reads)}
         for part, copy in zip(list_nodes(query), list_nodes(self._tree), strict=True):
             if id(part) in described:
                 copy.replace(placeholder := exp.Placeholder())
@@ -224,7 +225,7 @@ def plan_stateful(
         raise refuse_form() from None
     runs_queries = any(isinstance(call, PythonFunction) and call.runs_query for call in program.calls)
     is_streamed = not (runs_queries or into or _combines_rows(rest))
-    columns = [column.definition() for column in state.columns]
+    columns = list(map(define_result_column, state.columns))
     return StatefulPlan(source, program, columns, state.tables, is_streamed, runs_queries, counts_rows, into)
 
 

@@ -9,7 +9,8 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, ResolvedNames
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.statements.show.expression_text import Unprintable, print_expression

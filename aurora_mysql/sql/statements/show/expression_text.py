@@ -7,8 +7,9 @@ from typing import Any, Protocol
 
 from sqlglot import exp
 
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
-from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, ResolvedNames
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Column, View
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.bind.select import describe_query
+from aurora_mysql.sql.bind.metadata.columns import derive_stored_type
+from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
@@ -26,7 +27,7 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
         return []
     columns = []
     for name, output in zip(view.columns, results, strict=False):
-        base = output.column or Column(name, output.stored_type)
+        base = output.column or Column(name, derive_stored_type(output))
         default = "0" if base.auto_increment else base.default
         columns.append(
             Column(

@@ -9,12 +9,13 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.scope import RelationColumn, ResolvedNames
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.show.expression_text import Unprintable, print_expression
@@ -32,7 +33,7 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
     )
     try:
         tree = parse_stored_view(view.definition)
-        column_names = [c.name for c in translate_select(tree, plan_ctx, names=names).columns]
+        column_names = [c.name for c in describe_query(tree, plan_ctx, names=names)]
         cross_database = any(t.db and t.db != view.database for t in tree.find_all(exp.Table))
         text = _Printer(names, view.database, qualified or cross_database).query(tree)
     except (MySQLError, Unprintable):

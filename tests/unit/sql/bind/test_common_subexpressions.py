@@ -12,10 +12,9 @@ from pathlib import Path
 import pytest
 
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bind import common_subexpressions, subqueries
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb import common_subexpressions, duckdb_forms, subqueries
 from tests.support.grown.kinds.nesting import filled, templates
 from tests.support.query_session import DuckDbSession, parse
 from tests.support.schema_session import SchemaSession, with_session
@@ -40,7 +39,7 @@ def deep_calls() -> Iterator[None]:
     sys.setrecursionlimit(usual)
 
 
-PLAIN_FUNCTIONS = {name: f for name, f in sorted(FUNCTIONS.items()) if name.isidentifier() and not f.duckdb_syntax_hook}
+PLAIN_FUNCTIONS = {name: f for name, f in sorted(FUNCTIONS.items()) if name.isidentifier() and not f.is_special}
 
 
 def all_forms() -> list[str]:
@@ -71,7 +70,7 @@ def test_translated_sql_grows_linearly(tmp_path: Path) -> None:
         q = DuckDbSession(schema)
         for form in FORMS:
             few, more, most = (
-                len(translate_select(parse(sql), q.context(sql)).sql)
+                len(compile_select(parse(sql), q.context(sql)).sql)
                 for sql in (f"SELECT {nested(form, depth)} FROM t" for depth in (2, 5, 8))
             )
             assert most - more < 1.5 * (more - few) + 1000, (form, few, more, most)
@@ -89,7 +88,7 @@ def test_no_function_doubles_sql_per_nesting_level(tmp_path: Path, deep_calls: N
             for depth in (6, 9, 12):
                 sql = f"SELECT {nested(form, depth)} FROM t"
                 try:
-                    lengths.append(len(translate_select(parse(sql), q.context(sql)).sql))
+                    lengths.append(len(compile_select(parse(sql), q.context(sql)).sql))
                 except MySQLError:
                     break  # the function does not accept its own result
                 if lengths[-1] > 100_000:

@@ -195,7 +195,7 @@ def test_every_function_quotes_its_arguments(tmp_path: Path, monkeypatch: pytest
     calls = [
         f"{name}({', '.join(_string(TEXTS['quotes']) if at == position else other for at in range(count))})"
         for name, function in FUNCTIONS.items()
-        if name.isidentifier() and not function.duckdb_syntax_hook
+        if name.isidentifier() and not function.is_special
         for count in range(
             function.min_args,
             (function.min_args + 1 if function.rest or function.max_args > 6 else function.max_args) + 1,
@@ -207,6 +207,7 @@ def test_every_function_quotes_its_arguments(tmp_path: Path, monkeypatch: pytest
     async def work() -> None:
         async with Sessions(tmp_path) as sessions:
             await sessions.step(Step("a", "CREATE TABLE t (s TEXT)"))
+            await sessions.step(Step("a", "SET aurora_memory_plans = OFF"))  # so planning writes the SQL
             for call in calls:
                 with suppress(MySQLError):  # Many functions refuse such an argument, which is safe too.
                     sessions.executor.planning.plan(sessions.context("a"), split(f"SELECT 1 FROM t GROUP BY {call}")[0])

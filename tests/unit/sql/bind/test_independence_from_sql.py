@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import dataclasses
-
 import pytest
 
-from aurora_mysql.sql.bind import translator
+from aurora_mysql.sql.bind import expressions
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
-from aurora_mysql.sql.functions.spatial import definition
 from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.functions.calls import IMPLICIT_SQL, lowers_call
 from tests.support.query_session import QuerySession
 from tests.support.schema_session import with_session
 
@@ -23,13 +21,12 @@ def respell_parameters(monkeypatch):
 
 
 def respell_spatial_calls(monkeypatch):
-    monkeypatch.setattr(definition, "build_udf_call", parenthesize(definition.build_udf_call))
+    monkeypatch.setitem(lowers_call, "st_x", parenthesize(lowers_call["st_x"]))
 
 
 def respell_implicit_arguments(monkeypatch):
-    function = FUNCTIONS["maketime"]
-    implicit = [dataclasses.replace(one, to_sql=parenthesize(one.to_sql)) for one in function.implicit]
-    monkeypatch.setattr(function, "implicit", tuple(implicit))
+    for one in FUNCTIONS["maketime"].implicit:
+        monkeypatch.setitem(IMPLICIT_SQL, one, parenthesize(IMPLICIT_SQL[one]))
 
 
 @pytest.mark.parametrize(
@@ -47,7 +44,7 @@ def test_respelled_sql_sends_no_call_to_duckdb(tmp_path, monkeypatch, respell, c
 
     async def work(schema):
         respell(monkeypatch)
-        monkeypatch.setattr(translator, "compute_in_duckdb", lambda _, site, **__: nodes_for_duckdb.append(site.node))
+        monkeypatch.setattr(expressions, "compute_in_duckdb", lambda _, e, **__: nodes_for_duckdb.append(e))
         session = QuerySession(schema)
         session.ctx.user_variables["number"] = 1
         session.plan(f"SELECT {call}")

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.sql.bind import long_conditions
+from aurora_mysql.sql.lower.duckdb import long_conditions
 from tests.support.query_session import DuckDbSession
 from tests.support.schema_session import SchemaSession, with_session
 

@@ -154,7 +154,7 @@ def test_transaction_keeps_read_view_after_overflow() -> None:
 def test_non_retryable_queries_use_exact_arithmetic(sql: str) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
-        assert plan.exact is None and not plan.select.narrowed
+        assert plan.exact is None and not plan.select.lower().narrowed
 
     run(work)
 

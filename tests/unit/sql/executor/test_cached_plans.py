@@ -9,10 +9,11 @@ from collections import deque
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.bind.output import OutputColumn
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import ResultColumn
 from tests.support.schema_session import Services, with_session
@@ -20,7 +21,7 @@ from tests.unit.sql.statements.dml.test_concurrent_writes import Harness
 
 #: Shared objects at which the reference search stops. A result column name may be a literal, but its length is bounded.
 _CODE = (type, types.ModuleType, types.BuiltinFunctionType, types.FrameType)
-_SHARED = (*_CODE, Engine, Services, ResultColumn, OutputColumn)
+_SHARED = (*_CODE, Engine, Services, ResultColumn)
 LONG = "long" * 500
 SETUP = (
     "CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, n INT DEFAULT (3 + 4), s TEXT, g INT AS (n + 1), KEY (n))",
@@ -84,7 +85,8 @@ def is_statement_state(thing: Any) -> bool:
     return isinstance(thing, SessionContext | Transaction | Catalog) or (isinstance(thing, str) and LONG in thing)
 
 
-def test_cached_plans_hold_no_statement_state(tmp_path: Path) -> None:
+@pytest.mark.parametrize("literal", [LONG, "short"], ids=["lowered", "deferred"])
+def test_cached_plans_hold_no_statement_state(tmp_path: Path, literal: str) -> None:
     async def main(session: Any) -> None:
         world = Harness(session)
         for sql in SETUP:
@@ -92,8 +94,10 @@ def test_cached_plans_hold_no_statement_state(tmp_path: Path) -> None:
             assert isinstance(answer[0], int) and answer[0] < 1000, answer
         ctx = world.session(7)
         for sql in STATEMENTS:
+            if "LIKE" in sql and literal != LONG:
+                continue  # `LiteralVariants` keeps the catalog, in which it binds the statement again
             for number in range(3):
-                answer = await world.run(ctx, sql.replace("{}", f"{LONG}{number}"))
+                answer = await world.run(ctx, sql.replace("{}", f"{literal}{number}"))
                 assert isinstance(answer, list) or answer[0] < 1000, (sql, answer)
         planning = world.executor.planning
         kept: dict[str, int] = {}

@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES, INTEGER_BITS
-from aurora_mysql.sql.functions.windows import WINDOW_ONLY
+from aurora_mysql.sql.functions.aggregates import WINDOW_ONLY
 from tests.support.exhaustive import mark_seeds
 from tests.support.extremes.opcodes import list_opcodes
 from tests.support.extremes.templates import WINDOW_CALLS

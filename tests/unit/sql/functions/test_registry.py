@@ -1,6 +1,6 @@
 """Every form of every built-in function gives the same result on edge values.
 
-The forms are the row executor, the SQL that the translator emits, and the plain call of the function's UDF.
+The forms are the row executor, the SQL that the lowering writes, and the plain call of the function's UDF.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.registry import Function, Volatility
+from aurora_mysql.sql.lower.duckdb.functions.calls import lowers_call
 from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.select.planner import plan_select
@@ -113,7 +114,7 @@ def functions() -> list[Function]:
         function
         for name, function in FUNCTIONS.items()
         if name == function.names[0] and name != "interval"
-        if function.volatility_with(1) is Volatility.IMMUTABLE and function.duckdb_syntax_hook is None
+        if function.volatility_with(1) is Volatility.IMMUTABLE and not function.is_special
     ]
 
 
@@ -185,7 +186,11 @@ def test_all_forms_agree(tmp_path: Path) -> None:
             calls = dict.fromkeys([*well_typed, *mixed_calls(function)])
             expected = {call: values for call in calls if (values := in_row_executor(session, call))}
             problems += await disagreements(session, expected, "DuckDB")
-            if function.implicit and function.duckdb_hook and not function.names[0].startswith(("aes_", "regexp_")):
+            if (
+                function.implicit
+                and function.names[0] in lowers_call
+                and not function.names[0].startswith(("aes_", "regexp_"))
+            ):
                 ids = [row[0] for row in ROWS if abs(row[5] or 0) < 1000]
                 rows = (await in_duckdb(session, well_typed, ids))[1]
                 expected = {
@@ -193,7 +198,7 @@ def test_all_forms_agree(tmp_path: Path) -> None:
                     for call, column in zip(well_typed, zip(*rows, strict=True), strict=True)
                 }
                 with pytest.MonkeyPatch.context() as patch:
-                    patch.setattr(function, "duckdb_hook", None)
+                    patch.delitem(lowers_call, function.names[0])
                     problems += await disagreements(session, expected, "the UDF")
             if not expected and function.evaluate and function.max_args and not (function.slow or function.implicit):
                 never_compared.append(function.names[0])

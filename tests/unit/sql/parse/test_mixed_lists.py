@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.bind import in_lists
+from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.rewrites import list_rewrite
@@ -39,14 +39,14 @@ def lists_are(patch: pytest.MonkeyPatch):
 @pytest.fixture
 def bound_at_once(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Record, for each candidate list, whether it was bound as one parameter."""
-    found, is_among = [], in_lists.try_translate_mixed_in
+    found, is_among = [], long_lists.try_bind_mixed_in
 
     def watched(*arguments):
         made = is_among(*arguments)
         found.append(made is not None)
         return made
 
-    monkeypatch.setattr(in_lists, "try_translate_mixed_in", watched)
+    monkeypatch.setattr(long_lists, "try_bind_mixed_in", watched)
     return found
 
 

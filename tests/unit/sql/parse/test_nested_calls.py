@@ -100,7 +100,7 @@ def test_folded_function_gives_same_result(name: str, third: int, monkeypatch: p
         nests = [nest(name, innermost, further, 7) for further in furthers for innermost in innermosts]
         assert any([await runs_folded(session, f"SELECT {one} FROM t ORDER BY id") for one in nests[third::3]])
 
-    assert FUNCTIONS[name].duckdb_syntax_hook is None
+    assert not FUNCTIONS[name].is_special
     with_rows(monkeypatch, work)
 
 

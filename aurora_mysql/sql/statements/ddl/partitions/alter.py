@@ -14,9 +14,9 @@ from aurora_mysql.engine.rows.changes import deletion
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.sql.bind.output import SelectSql
-from aurora_mysql.sql.bind.select import translate_select
-from aurora_mysql.sql.bind.table_rows.target_rows import RowsSql, translate_rows_query
+from aurora_mysql.sql.bind.target_rows import bind_target_rows
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
+from aurora_mysql.sql.compiler.queries import compile_select, compile_target_rows
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
@@ -220,12 +220,12 @@ async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1
     """Return the storage rows that match `condition` (which may end in LIMIT), each followed by `items`."""
     tree, plan_ctx = _parse_query(run, table, items, condition)
     limit = tree.args.get("limit")
-    query = translate_rows_query(tree.args["from_"], tree.args["where"], None, limit, tree.expressions, plan_ctx)
-    return await _fetch(run, query)
+    rows = bind_target_rows(tree.args["from_"], tree.args["where"], None, limit, tree.expressions, plan_ctx)
+    return await _fetch(run, compile_target_rows(rows, for_rows=False))
 
 
 async def count_matching_rows(run: DdlRun, table: Table, condition: str) -> int:
-    ((count,),) = await _fetch(run, translate_select(*_parse_query(run, table, "COUNT(*)", condition)))
+    ((count,),) = await _fetch(run, compile_select(*_parse_query(run, table, "COUNT(*)", condition)))
     return int(count)
 
 
@@ -235,7 +235,7 @@ def _parse_query(run: DdlRun, table: Table, items: str, condition: str) -> tuple
     return parse_one_mysql(sql, []), plan_ctx
 
 
-async def _fetch(run: DdlRun, query: RowsSql | SelectSql) -> list[Row]:
+async def _fetch(run: DdlRun, query: CompiledQuery) -> list[Row]:
     transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
     try:
         values = bind_sources(query.sources, run.ctx, None, [])

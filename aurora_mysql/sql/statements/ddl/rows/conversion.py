@@ -25,7 +25,7 @@ from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_range, arrow_type
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.lower.duckdb.parameters import statement_time
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable

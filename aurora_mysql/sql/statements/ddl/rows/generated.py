@@ -16,7 +16,7 @@ from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -66,7 +66,7 @@ async def evaluate(
         allow_old_syntax(query)
         for item, target in zip(list(query.expressions), targets, strict=False):
             item.replace(for_column(item, target, table))
-        select = translate_select(query, plan_ctx)
+        select = compile_select(query, plan_ctx)
         transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
         try:
             values = bind_sources(select.sources, ctx, None, [])

@@ -16,9 +16,9 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bind.output import SelectSql
-from aurora_mysql.sql.bind.select import translate_for_explain
 from aurora_mysql.sql.bound_tree.tree import Query
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
+from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -58,7 +58,7 @@ class ExplainPlan:
     tree, and `mark_write` changes the query's steps."""
 
     services: InstanceServices
-    query: tuple[SelectSql, Query, AccessPlanner] | None
+    query: tuple[CompiledQuery, Query, AccessPlanner] | None
     form: str
     analyze: bool
     title: str = ""
@@ -144,7 +144,7 @@ class ExplainPlan:
         return max(1, rows // int(distinct_count)) if distinct_count else rows
 
     async def _duckdb_plan(
-        self, select: SelectSql, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+        self, select: CompiledQuery, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
     ) -> str:
         values = bind_sources(select.sources, ctx, tx, params)
         relations = await load_system_tables(select.relations, ctx, self.services)
@@ -186,7 +186,7 @@ def plan_explain(
     if not isinstance(ast, exp.Query):
         raise mysql_error(1064, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
-    query = translate_for_explain(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None)
+    query = _compile(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None)
     if analyze and query[0].stored_calls:
         raise unsupported("EXPLAIN ANALYZE with stored functions")
     return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
@@ -266,8 +266,16 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
             steps[0].name, steps[0].access, steps[0].extras = None, None, ["Deleting all rows"]
 
     title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
-    query = None if read is None else translate_for_explain(read, plan_ctx, takes_locks=True)
+    query = None if read is None else _compile(read, plan_ctx, takes_locks=True)
     return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
+
+
+def _compile(
+    ast: exp.Expression, plan_ctx: PlanContext, *, takes_locks: bool
+) -> tuple[CompiledQuery, Query, AccessPlanner]:
+    """Return a query with its row form, and the planner that has chosen its indexes."""
+    statement = bind_statement(ast, plan_ctx, takes_locks=takes_locks)
+    return compile_statement(statement), statement.query.row_form, statement.queries.planner
 
 
 def _source_query(ast: exp.Expression) -> Any:

@@ -9,7 +9,7 @@ from decimal import Decimal
 
 import pytest
 
-from aurora_mysql.sql.bind.select import translate_select
+from aurora_mysql.sql.compiler.queries import compile_select
 from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 from tests.support.query_session import QuerySession, parse
 from tests.support.schema_session import SchemaSession
@@ -61,7 +61,7 @@ def run(work: Callable[[QuerySession], Awaitable[None]]) -> None:
 def test_window_rewrite_matches_subquery(sql: str) -> None:
     async def work(q: QuerySession) -> None:
         plan = planned(q, sql)
-        exact = translate_select(parse(sql), q.context(sql))
+        exact = compile_select(parse(sql), q.context(sql))
         assert "QUALIFY" not in exact.sql
         found = await rows_of(q, plan)
         assert found and found == await rows_of(q, SelectPlan(q.schema.services, exact, exact.columns))
@@ -82,6 +82,9 @@ def test_window_rewrite_matches_subquery(sql: str) -> None:
         "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",
         "SELECT l.id FROM line l, part p WHERE l.part = p.id AND kind = 'a' AND RAND() < 0.5 "
         "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",
+        # The aggregate also reads the current row of the shared table.
+        "SELECT l.id FROM line l, part p WHERE l.part = p.id AND kind = 'a' "
+        "AND n < (SELECT SUM(x.n - l.n) FROM line x WHERE x.part = p.id)",
         # An outer join adds rows; the query needs every group of the table; the aggregate is unsupported.
         "SELECT l.id FROM part p LEFT JOIN line l ON l.part = p.id WHERE kind = 'a' "
         "AND price < (SELECT AVG(price) FROM line WHERE part = p.id)",

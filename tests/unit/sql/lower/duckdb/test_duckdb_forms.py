@@ -9,6 +9,7 @@ import duckdb
 import pytest
 
 from aurora_mysql.sql.functions.bootstrap import install
+from aurora_mysql.sql.functions.scalar.regexps import try_native_regex
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 
 STRINGS = [
@@ -136,7 +137,7 @@ def test_substring_index_matches_udf(duck: duckdb.DuckDBPyConnection, count: int
     ],
 )
 def test_simple_regexp_matches_udf(duck: duckdb.DuckDBPyConnection, pattern: str) -> None:
-    plain = duckdb_forms.try_native_regex(pattern)
+    plain = try_native_regex(pattern)
     assert plain is not None
     for flags in ("", "i"):
         quoted = plain.replace("'", "''")
@@ -149,7 +150,7 @@ def test_simple_regexp_matches_udf(duck: duckdb.DuckDBPyConnection, pattern: str
     "pattern", ["a)", "(a", "(?i)a", r"\d", r"a\b", "[[:alpha:]]", "a**", "*", "[b-a]", "é", "a$b", "b$|^x"]
 )
 def test_complex_regexp_is_left_to_python(pattern: str) -> None:
-    assert duckdb_forms.try_native_regex(pattern) is None
+    assert try_native_regex(pattern) is None
 
 
 def test_week_matches_udf(duck: duckdb.DuckDBPyConnection) -> None:

@@ -14,7 +14,8 @@ from sqlglot import exp
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.bind.table_rows.target_rows import translate_rows_query
+from aurora_mysql.sql.bind.target_rows import bind_target_rows
+from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.result import EncodedResult, EncodedRows
@@ -146,7 +147,7 @@ def test_locking_reads_see_the_newest_rows_and_wait(tmp_path: Path) -> None:
 def test_row_query_for_dml_is_translated(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         update = parse("UPDATE t SET c = b * 2 WHERE b > 5 ORDER BY id DESC LIMIT 1")
-        made = translate_rows_query(
+        bound = bind_target_rows(
             update.this,
             update.args["where"],
             update.args["order"],
@@ -154,6 +155,7 @@ def test_row_query_for_dml_is_translated(tmp_path: Path) -> None:
             [e.expression for e in update.expressions],
             q.context(""),
         )
+        made = compile_target_rows(bound)
         assert (made.targets[0].alias, made.targets[0].start, made.extra_start) == ("t", 0, 4)
         tx = q.engine.begin(q.ctx)
         values = bind_sources(made.sources, q.ctx, tx, [])

@@ -103,7 +103,7 @@ def test_results_match_general_path(tmp_path: Path, seed: int) -> None:
                     continue
                 if plan.exact is None:
                     continue
-                assumed += bool(plan.select.assumed)
+                assumed += bool(plan.select.lower().assumed)
                 shown = [await rows_of(q, plan), await rows_of(q, plan.exact)]
                 # Any of several equal strings may represent a group.
                 ours, exact = (sorted([as_equal(v) for v in row] for row in rows) for rows in shown)
@@ -122,7 +122,7 @@ def test_later_uppercase_value_is_found(tmp_path: Path) -> None:
         grouped = "SELECT small, COUNT(*) FROM w WHERE small LIKE 'zz' GROUP BY small"
         plans = [planned(q, sql), planned(q, grouped)]
         own = [planned(q, sql), planned(q, grouped)]
-        assert all(plan.select.assumed for plan in plans)
+        assert all(plan.select.lower().assumed for plan in [*plans, *own])
         assert await rows_of(q, plans[0]) == [(0,)] and await rows_of(q, plans[1]) == []
         await q.schema.rows("w", [(1000, "zz", *[None] * 6)])
         table = q.engine.catalog.tables["d", "w"]
@@ -137,7 +137,7 @@ def test_later_uppercase_value_is_found(tmp_path: Path) -> None:
         (group,) = await rows_of(q, plans[1])
         assert group[1] == 2 and group[0].lower() == "zz"
         assert all(plan.needs_exact for plan in plans)
-        assert not planned(q, sql).select.assumed, "a new plan accounts for the uppercase value"
+        assert not planned(q, sql).select.lower().assumed, "a new plan accounts for the uppercase value"
 
     run(tmp_path, work)
 
@@ -176,7 +176,7 @@ def test_unrelated_error_in_transaction_is_not_retried(tmp_path: Path) -> None:
 
     async def work(q: QuerySession) -> None:
         plan = planned(q, "SELECT small, 9223372036854775800 + n * 4 FROM w WHERE small LIKE 'a%' OR n > 3")
-        assert plan.select.assumed and not plan.select.narrowed
+        assert plan.select.lower().assumed and not plan.select.lower().narrowed
         with pytest.raises(MySQLError) as caught:
             await rows_of(q, plan, autocommit=False)
         assert caught.value.errno == 1690 and not plan.needs_exact

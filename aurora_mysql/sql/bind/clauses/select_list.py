@@ -1,0 +1,97 @@
+"""Binds the select list: the names of its items, the columns of its stars, and their values."""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.column_names import named_part
+from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
+from aurora_mysql.sql.bind.grouped_values import check_grouping
+from aurora_mysql.sql.bind.metadata.columns import set_origin
+from aurora_mysql.sql.bind.output import EXACT, NAMELESS, describe_item
+from aurora_mysql.sql.bind.protocols import QueryBinder
+from aurora_mysql.sql.bind.scope import Entry, Scope, record_column_read
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.context.required_privileges import STARRED
+from aurora_mysql.sql.functions.aggregates import contains_window
+from aurora_mysql.sql.functions.column_coercion import is_member
+from aurora_mysql.sql.parse.column_names import MAX_COLUMN_NAME_LENGTH
+
+
+def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[Entry]:
+    """Return the select items with stars expanded."""
+    entries: list[Entry] = []
+    for position, item in enumerate(node.expressions):
+        if isinstance(item, exp.Star):
+            if not scope.relations:
+                raise mysql_error(1096)
+            entries += [(None, c.name, c) for c in scope.star]
+        elif isinstance(item, exp.Column) and isinstance(item.this, exp.Star):
+            table, db = item.table, item.db
+            owners = [r for r in scope.relations if r.alias.lower() == table.lower() and (not db or r.database == db)]
+            if not owners:
+                raise mysql_error(1051, f"{db}.{table}" if db else table)
+            entries += [(None, c.name, c) for c in owners[0].columns if not c.invisible]
+        elif isinstance(item, exp.Alias):
+            if len(alias := item.alias) > MAX_COLUMN_NAME_LENGTH:
+                raise mysql_error(1059, alias[:MAX_COLUMN_NAME_LENGTH])
+            entries.append((item.this, alias, None))
+        else:
+            entries.append((item, _name_item(queries, node, position, len(entries)), None))
+    if (found := queries.context.found_names) is not None:
+        found.entries[id(node)], found.scopes[id(node)] = entries, scope
+    return entries
+
+
+def _name_item(queries: QueryBinder, node: exp.Select, position: int, output_position: int) -> str:
+    """Return the name of an item without an alias, and record how it depends on the statement's text."""
+    names, plan_ctx, item = queries.column_names, queries.context.plan_ctx, node.expressions[position]
+    name = names.name_of(node, position, item)
+    if not (isinstance(named_part(item), exp.Column) or node.meta.get(NAMELESS) or plan_ctx.single_use):
+        names.mark_spelled(node, position)
+        pattern = names.template_of(node, position, item) if node is queries.top else None
+        if pattern is None:
+            plan_ctx.pin_literals(item)
+        elif any(isinstance(part, int) for part in pattern.parts):
+            plan_ctx.headings[output_position] = pattern
+    return name
+
+
+def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[list[BoundExpr], list[OutputColumn]]:
+    """Bind `scope.entries`, and make their aliases visible to the later clauses."""
+    context, items, columns, aliases = queries.context, [], [], dict[str, BoundExpr]()
+    scope.clause = "field list"
+    has_window = any(map(contains_window, node.expressions))
+    is_stored = context.plan_ctx.stores_values and node is queries.top
+    is_exact = bool(node.meta.get("merged") or node.meta.get(EXACT)) or is_stored
+    for number, (item, name, column) in enumerate(scope.entries, 1):
+        scope.item_number = number
+        if item is None:
+            assert column is not None
+            if not node.meta.get(NAMELESS):
+                record_column_read(context.plan_ctx, column.relation, column.name, STARRED, clause=scope.clause)
+            e = bind_column(context, column)
+            e = read_branch_text(e, column) if scope.group is None else check_grouping(e, scope)
+            out = describe_item(name, e, merged=is_exact)
+        else:
+            e, is_column = queries.binder.bind(item, scope), isinstance(item, exp.Column)
+            origin = e.origin.relation if is_column and e.origin is not None else None
+            if (
+                origin is not None
+                and origin.database == "information_schema"
+                and not isinstance(item.parent, exp.Alias)
+            ):
+                # Its columns keep their own spelling, as views do.
+                name = e.name
+            out = describe_item(name, e, merged=is_exact or EXACT in item.meta)
+            out.computed = e.origin is None and not is_column
+            out.drops_enum_index = out.computed and not is_member(item)
+            aliases.setdefault(name.lower(), e)
+            scope.items.setdefault(name.lower(), item)
+        set_origin(out, e, scope.group, is_materialized=has_window)
+        items.append(e)
+        columns.append(out)
+    scope.item_number, scope.aliases = 0, aliases
+    return items, columns

@@ -1,0 +1,90 @@
+"""Binds the name of a column or of a select alias."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sqlglot import exp
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.column_names import named_part
+from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
+from aurora_mysql.sql.bind.functions.calls import bind_call
+from aurora_mysql.sql.bind.grouped_values import check_grouping
+from aurora_mysql.sql.bind.names import find_column
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read
+from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, SessionValue
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.functions.aggregates import contains_aggregate
+from aurora_mysql.sql.functions.registry import FUNCTIONS
+from aurora_mysql.sql.parse.bare_calls import is_bare_call, is_bare_word
+
+
+def _is_listed(column: RelationColumn, scope: Scope) -> bool:
+    """Return True if a grouped query selects a column or groups by it."""
+    is_selected = any(e.origin is column or e.name == column.name for e in scope.aliases.values())
+    is_starred = any(other is column for _, _, other in scope.entries)
+    return is_selected or is_starred or (scope.group is not None and scope.group.has(column))
+
+
+@binds(exp.Column)
+def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
+    if isinstance(node.this, exp.Star):
+        raise mysql_error(1064, "*", 1)
+    context, name, table = binder.context, node.name, node.table
+    if is_bare_call(node) or (is_bare_word(node) and find_column(context, node, scope) is None):
+        return bind_call(binder, FUNCTIONS[name.lower()], [])
+    if not table and scope.alias_first and not scope.aggregate_depth and name.lower() in scope.aliases:
+        column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
+        if column is None or scope.group is None or not scope.group.has(column):
+            return scope.aliases[name.lower()]
+        named = named_part(scope.items[name.lower()]) if name.lower() in scope.items else None
+        if not isinstance(named, exp.Column) or scope.find(named.name, named.table, named.db) is not column:
+            context.plan_ctx.ctx.warn("Warning", 1052, mysql_error(1052, name, scope.clause).message)
+    resolved = find_column(context, node, scope)
+    if resolved is None:
+        if not table and name.lower() in scope.aliases:
+            return scope.aliases[name.lower()]
+        if not table and (item := _bind_outer_item(binder, node, scope)) is not None:
+            return item
+        for relation in scope.relations:
+            if table.lower() in ("", relation.alias.lower()):
+                record_column_read(
+                    context.plan_ctx, relation, name, clause=scope.clause
+                )  # don't reveal which columns exist
+        raise mysql_error(1054, display_name(node), scope.clause)
+    column, owner = resolved
+    # HAVING sees its own query's columns only if that selects them or groups by them.
+    is_hidden = scope.alias_first and scope.group is not None and not (scope.aggregate_depth or scope.barrier)
+    if is_hidden and owner is scope and scope.parent is not None and not _is_listed(column, scope):
+        column, owner = find_column(context, node, scope.parent) or resolved
+    e = check_grouping(bind_column(context, column), owner, node)
+    if binder.state is not None and owner is binder.state.scope:
+        if owner is not scope:
+            binder.state.outer_reads.add(id(node))
+        if READS_NEW_VALUE in node.meta:
+            value = tree.ColumnRef(column.type, source=binder.state.new_row, position=column.position)
+            e.row_form = replace(e.row_form, operands=(value,)) if isinstance(e.row_form, tree.LocalTime) else value
+    return read_branch_text(e, column) if owner.group is None else e
+
+
+def _bind_outer_item(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr | None:
+    """Resolve a name as an earlier select alias of an enclosing query. Raises 1247 for an aggregate."""
+    outer, name = scope, node.name
+    while not outer.barrier and outer.parent is not None:
+        outer = outer.parent
+        item = outer.items.get(name.lower())
+        if item is not None:
+            if outer.clause == "field list" and contains_aggregate(item):
+                raise mysql_error(1247, name, "reference to group function")
+            if binder.state is None or outer is not binder.state.scope:
+                return binder.bind(item, outer)
+            binder.state.outer_reads.add(id(node))
+            e = binder.state.bound[id(item)]
+            # The copy drops the outer query's row form, but a subquery can read a session value by itself.
+            return e if e.is_literal or isinstance(e, SessionValue) else replace(e, row_form=None, branch_scale=None)
+    return None

@@ -1,0 +1,73 @@
+"""What the binder collects about one statement: its tables, its calls, and the literals that its plan depends on."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.effects import RowCall, SessionCall, SystemTableUse
+from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.type_rules.typed import Typed
+
+
+@dataclass
+class BindContext:
+    """The binding state of one statement."""
+
+    plan_ctx: PlanContext
+    #: If set, records what each name resolves to.
+    found_names: ResolvedNames | None = None
+    #: The user tables that the statement reads.
+    tables: list[Table] = field(default_factory=list)
+    #: Each occurrence of one of them.
+    table_sources: list[TableSource] = field(default_factory=list)
+    #: The system tables that the statement reads.
+    relations: list[SystemTableUse] = field(default_factory=list)
+    #: False if the plan is valid for this execution only.
+    cacheable: bool = True
+    #: While above zero, the values of literals become a part of the plan.
+    pinning: int = 0
+    #: The durations of SLEEP() calls in seconds, which are awaited before the query runs.
+    sleeps: list[float] = field(default_factory=list)
+    #: Calls that may block, made in order before the query runs.
+    calls: list[SessionCall] = field(default_factory=list)
+    #: The calls of stored functions.
+    stored_calls: list[RowCall] = field(default_factory=list)
+    #: The number of expressions that have been bound.
+    node_count: int = 0
+    #: Some expression assigns a user variable.
+    has_assignment: bool = False
+    #: The statement has a recursive CTE.
+    recursive: bool = False
+    #: Only the row forms are used, so no result column needs the value of a literal.
+    is_for_rows_only: bool = False
+    #: The statement runs `calls` before any of its programs, which may therefore read the results.
+    runs_calls_first: bool = False
+    #: The statement has a set operation.
+    has_set_operation: bool = False
+    #: The condition of WHERE, ON or HAVING is being bound.
+    is_in_condition: bool = False
+    #: An outer join, a total or an aggregate without rows may give NULL for a NOT NULL column.
+    has_null_rows: bool = False
+
+    def __post_init__(self) -> None:
+        self.settings = self.plan_ctx.settings
+
+    def use(self, table: Table) -> None:
+        if all(t.id != table.id for t in self.tables):
+            self.tables.append(table)
+
+    def pin_literals(self, node: exp.Expression) -> None:
+        self.plan_ctx.pin_literals(node)
+
+    def pin(self, e: Typed) -> Any:
+        """Return the value of a literal and make the plan depend on it. Return None if `e` is not a literal."""
+        if e.param_index is not None:
+            self.plan_ctx.pinned_params.add(e.param_index)
+            e.is_pinned = True
+        return e.constant

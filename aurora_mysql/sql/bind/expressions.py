@@ -1,0 +1,152 @@
+"""Binds an expression: finds the rule for each syntax node, and adds its row form. Unknown nodes raise 1235."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from sqlglot import exp
+
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind import column_references  # noqa: F401
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.builtins import bind_call, bind_function
+from aurora_mysql.sql.bind.functions.intervals import bind_interval
+from aurora_mysql.sql.bind.functions.nested_calls import bind_nested_call, is_nested_call
+from aurora_mysql.sql.bind.grouped_values import find_grouped
+from aurora_mysql.sql.bind.operations import like, predicates, variables  # noqa: F401
+from aurora_mysql.sql.bind.operations.aggregates import bind_aggregate
+from aurora_mysql.sql.bind.operations.casts import bind_column_coercion
+from aurora_mysql.sql.bind.operations.long_lists import bind_list_call, has_list
+from aurora_mysql.sql.bind.operations.operators import bind_arithmetic
+from aurora_mysql.sql.bind.operations.placeholder_types import note_numeric_placeholders
+from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
+from aurora_mysql.sql.bind.operations.subqueries import bind_exists
+from aurora_mysql.sql.bind.operations.windows import bind_window
+from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
+from aurora_mysql.sql.bind.row_forms.conversions import to_condition
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
+from aurora_mysql.sql.bind.row_forms.single_node import compute_in_duckdb
+from aurora_mysql.sql.bind.rules import RULES, binds
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.stateful import StatefulStatement
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
+from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.functions.column_coercion import is_internal_call
+from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
+from aurora_mysql.sql.type_rules import types
+
+_Node = TypeVar("_Node", bound=BoundExpr)
+#: DuckDB runs a statement with more nodes.
+_MAX_ROW_FORMS = 5000
+
+
+class ExpressionBinder:
+    """Binds the expressions of one statement, each in the scope that the caller passes."""
+
+    def __init__(self, context: BindContext, queries: QueryBinder) -> None:
+        self.context, self.queries = context, queries
+        #: Set if the statement's rows see each other's effects.
+        self.state: StatefulStatement | None = None
+        #: The number of nodes so far with `has_literals`.
+        self._literal_count = 0
+
+    def bind(self, node: exp.Expression, scope: Scope) -> BoundExpr:
+        """Bind one scalar expression. Raises the error that MySQL reports for it, or 1235 if it is unsupported."""
+        literal_count = self._literal_count
+        if scope.group is None or scope.aggregate_depth or (e := find_grouped(self.context, node, scope)) is None:
+            if (rule := RULES.get(type(node))) is None:
+                raise unsupported(node.sql(dialect="mysql")[:64])
+            e = rule(self, node, scope)
+        self.context.node_count += 1
+        self._literal_count += e.has_literals
+        e.has_literals = self._literal_count > literal_count
+        if e.args and self.context.plan_ctx.placeholders:
+            note_numeric_placeholders(self.context.plan_ctx, e)
+        if self.state is not None:
+            self.state.record(self.context, node, scope, e)
+        return e
+
+    def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[BoundExpr, tree.Expr]:
+        """Bind the condition of WHERE, ON or HAVING. Also return its row form as a truth value."""
+        was_in_condition, self.context.is_in_condition = self.context.is_in_condition, True
+        e = self.bind(node, scope)
+        self.context.is_in_condition = was_in_condition
+        try:
+            return e, to_condition(get_row_form(e))
+        except NoRowFormError:
+            return e, tree.Unsupported(types.BOOL)
+
+    def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], tree.Expr] | None) -> _Node:
+        """Give `e` the row form that `rule` returns. Without a rule for its operands, DuckDB computes the node."""
+        if self.context.node_count < _MAX_ROW_FORMS:
+            try:
+                value = self._leave_to_duckdb(e) if rule is None else rule(self.context, e)
+            except NoRowFormError:
+                value = self._leave_to_duckdb(e)
+            e.row_form = tree.DateString(e.type, (value,)) if e.is_date_string else relabel(value, e.type)
+        return e
+
+    def _leave_to_duckdb(self, e: BoundExpr) -> tree.Expr:
+        # EXPLAIN lists the subqueries of a node that only the whole query in DuckDB can compute.
+        queries = [tree.Scalar(e.type, query=e.query.row_form)] if isinstance(e, BoundSubquery) else []
+        call = compute_in_duckdb(self.context, e, is_final=self.state is not None)
+        return call or tree.Unsupported(e.type, (*e.values, *queries))
+
+
+binds(exp.Paren, exp.Alias)(lambda binder, node, scope: binder.bind(node.this, scope))
+binds(exp.Count, exp.GroupConcat)(bind_aggregate)
+binds(exp.Window)(bind_window)
+binds(*SYNTAX_FUNCTIONS)(lambda binder, node, scope: bind_function(binder, SYNTAX_FUNCTIONS[type(node)], node, scope))
+
+
+@binds(exp.Add, exp.Sub)
+def _bind_sum(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
+    for side, other in ((node.expression, node.this), (node.this, node.expression)):
+        if isinstance(side, exp.Interval) and side.args.get("unit") is not None:
+            # "INTERVAL 1 DAY + x": the parser takes x for an interval without a unit.
+            moment = other.this if isinstance(other, exp.Interval) else other
+            return bind_interval(binder, moment, side, -1 if node.key == "sub" else 1, scope)
+    return bind_arithmetic(binder, node, scope)
+
+
+@binds(exp.Tuple)
+def _refuse_row(*_: object) -> BoundExpr:
+    raise mysql_error(1241, 1)
+
+
+@binds(exp.Interval)
+def _bind_interval_call(binder: Binder, node: exp.Interval, scope: Scope) -> BoundExpr:
+    if not isinstance(node.this, exp.Tuple):
+        raise mysql_error(1064, "INTERVAL", 1)
+    return bind_call(binder, FUNCTIONS["interval"], [binder.bind(item, scope) for item in node.this.expressions])
+
+
+@binds(exp.Anonymous)
+def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    name = call_name(node)
+    if is_aggregate_name(name):
+        return bind_aggregate(binder, node, scope)
+    if (function := find_function(node)) is not None:
+        return bind_function(binder, function, node, scope)
+    if name == "exists" and len(node.expressions) == 1:
+        # The parser takes EXISTS for a call when a set operation begins with a parenthesis.
+        return bind_exists(binder, node.expressions[0], scope)
+    if has_list(binder.context, node):
+        return bind_list_call(binder, node, scope)
+    if is_nested_call(binder.context, node):
+        return bind_nested_call(binder, node, scope)
+    return (
+        bind_column_coercion(binder, node, scope) if is_internal_call(node) else bind_stored_call(binder, node, scope)
+    )
+
+
+@binds(exp.Dot)
+def _bind_qualified_call(binder: Binder, node: exp.Dot, scope: Scope) -> BoundExpr:
+    """Bind ``database.function(...)``, which is always a stored function."""
+    if not isinstance(node.expression, exp.Anonymous) or not isinstance(node.this, exp.Identifier):
+        raise unsupported(node.sql(dialect="mysql")[:64])
+    return bind_stored_call(binder, node.expression, scope, node.this.name)

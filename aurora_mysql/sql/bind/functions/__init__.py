@@ -1,0 +1,1 @@
+"""Binds the calls of built-in scalar functions. `calls` is the mechanism, and each theme has a module of rules."""

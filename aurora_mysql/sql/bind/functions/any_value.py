@@ -1,0 +1,43 @@
+"""Binds ANY_VALUE, which exempts its argument from ONLY_FULL_GROUP_BY. It doesn't make a query aggregate."""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.functions.calls import binds_syntax
+from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate
+from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+
+
+@binds_syntax("any_value")
+def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    argument = node.expressions[0]
+    is_per_group = scope.group is not None and scope.aggregates_allowed and not scope.aggregate_depth
+    reads_rows = is_per_group and not (contains_aggregate(argument) or contains_window(argument))
+    groups = _find_strict_groups(scope)
+    for group in groups:
+        group.strict = False
+    scope.aggregate_depth += reads_rows
+    try:
+        e = binder.bind(argument, scope)
+    finally:
+        scope.aggregate_depth -= reads_rows
+        for group in groups:
+            group.strict = True
+    if reads_rows:
+        return BoundAggregate("any_value", e.type, (e,), block=scope.block, row_form=get_operand(e))
+    return BoundExpr("any_value", e.type, (e,), row_form=get_operand(e))
+
+
+def _find_strict_groups(scope: Scope | None) -> list[Grouping]:
+    """Return the groupings of this query and the enclosing ones to which ONLY_FULL_GROUP_BY applies."""
+    groups = []
+    while scope is not None:
+        if scope.group is not None and scope.group.strict:
+            groups.append(scope.group)
+        scope = scope.parent
+    return groups

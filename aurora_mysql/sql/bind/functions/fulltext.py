@@ -1,0 +1,77 @@
+"""Binds MATCH ... AGAINST to a full-text index."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.engine.inverted_indexes import STORED_NGRAM_SIZE, get_text_collation
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds_syntax
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import to_text
+from aurora_mysql.sql.bind.row_forms.nodes import require
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.bound_tree.tree import Expr, IndexLookup, PythonFunction
+from aurora_mysql.sql.plan.dependencies import Dependencies
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.udf.fulltext import name_search, parse_search
+
+
+def _find_index(values: Sequence[BoundExpr], count: int) -> tuple[Table, Index]:
+    """Raises 1191 unless a FULLTEXT index has exactly these columns, and 1210 unless all `count` are of one table."""
+    columns = [e.origin for e in values if isinstance(e.origin, RelationColumn)]
+    if len(columns) < count:
+        raise mysql_error(1210, "MATCH")
+    relation, sources = columns[0].relation, list(filter(None, (column.find_stored() for column in columns)))
+    if relation is None or len(sources) < len(columns):
+        raise mysql_error(1214 if relation is not None and relation.materialized else 1191)
+    table, names = sources[0][1], {column.name.lower() for column, _ in sources}
+    if any(column.relation is not relation for column in columns) or any(one is not table for _, one in sources):
+        raise mysql_error(1210, "MATCH")
+    index = next((i for i in table.indexes if i.kind == "FULLTEXT" and {c.lower() for c in i.columns} == names), None)
+    if index is None:
+        raise mysql_error(1191)
+    return table, index
+
+
+@binds_syntax("match")
+def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> BoundExpr:
+    """Raises as :func:`_find_index` does, 1210 unless the search string is a constant, and 1064 if it is invalid."""
+    args = [binder.bind(item, scope) for item in node.expressions if isinstance(item, exp.Column)]
+    table, index = _find_index(args, len(node.expressions))
+    modifier = str(node.args.get("modifier") or "").upper()
+    mode = "boolean" if "BOOLEAN" in modifier else "expansion" if "EXPANSION" in modifier else "natural"
+    size = int(binder.context.plan_ctx.services.variables.global_value("ngram_token_size")) if index.parser else 0
+    search = name_search(get_text_collation(table, index), size, mode)
+    if any(isinstance(part, exp.Column) for part in node.this.walk(prune=lambda part: isinstance(part, exp.Query))):
+        raise mysql_error(1210, "AGAINST")
+    args.append(string := binder.bind(node.this, scope))
+    if isinstance(string.value, str):
+        parse_search(search, string.value)  # DuckDB would notice only if the table has a row
+    e = BoundMatch("match", types.DOUBLE, args, table=table, index=index, mode=mode, ngram_size=size, search=search)
+    if scope.clause == "where clause" and scope.relevance is None:
+        scope.relevance = e
+    return binder.add_row_form(e, _build_match)
+
+
+def _build_match(_: BindContext, match: BoundMatch) -> Expr:
+    """Raises 1210 if a subquery in AGAINST reads the outer row."""
+    (*columns, string), name = match.values, match.search
+    inputs = Dependencies().find(string)
+    if any(isinstance(owner, tree.Source) for owner, _ in inputs):
+        raise mysql_error(1210, "AGAINST")
+    require(match.ngram_size in (0, STORED_NGRAM_SIZE))
+    refusal = PythonFunction(lambda _, text: parse_search(name, text))
+    search = tree.TextSearch(
+        types.INT, (to_text(string),), table=match.table, index=match.index, mode=match.mode, refusal=refusal
+    )
+    relevance = tree.Relevance(types.DOUBLE, (search, *columns))
+    return tree.Indexable(types.DOUBLE, (relevance,), lookups=(IndexLookup(columns[0], match.index, "words", search),))

@@ -1,0 +1,136 @@
+"""Binds the functions that report or change the state of the session, and records their effects."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds, binds_syntax, row_rule
+from aurora_mysql.sql.bind.operations.variables import bind_session_value
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import to_int
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.effects import SessionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.row_calls import SessionRowCall, sleep
+from aurora_mysql.sql.functions.scalar.information import SESSION_CALLS, SESSION_VALUES, default_of, store_insert_id
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules.literals import string_double
+
+
+def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> BoundExpr:
+    result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
+    if e.operation in ("found_rows", "last_insert_id"):
+        fallback = PythonFunction(lambda run: read(run.ctx))
+        result.row_form = tree.Call(e.type, opcode={"session": e.operation}, fallback=fallback)
+    return result
+
+
+@binds(*SESSION_VALUES)
+def _bind_value(binder: Binder, e: FunctionCall) -> BoundExpr:
+    reader, is_system_constant = SESSION_VALUES[e.operation]
+    result = _bind_read(e, reader(binder.context.plan_ctx))
+    result.is_system_constant = is_system_constant
+    return result
+
+
+def _add_row_call(context: BindContext, e: FunctionCall, run: Callable[..., Awaitable[Any]]) -> None:
+    """Let `run` compute the call for each row. The keyword is its number among the statement's row calls."""
+    e.keywords = (len(context.stored_calls),)
+    context.stored_calls.append(SessionRowCall(run))
+
+
+async def _store_for_row(_: Any, ctx: SessionContext, values: list[int | None]) -> int | None:
+    store_insert_id(ctx, values[0])
+    return values[0]
+
+
+@binds("last_insert_id")
+def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+    """With an argument, the function returns it and stores it as if it had been generated."""
+    if not e.args:
+        return _bind_read(e, lambda ctx: ctx.last_insert_id)
+    if not isinstance(e.args[0].constant, int):
+        _add_row_call(binder.context, e, _store_for_row)
+    return None
+
+
+@row_rule("last_insert_id")
+def _build_last_insert_id(_: BindContext, e: FunctionCall) -> Expr:
+    def store(run: Run, value: int | None) -> int | None:
+        return store_insert_id(run.ctx, value)
+
+    (value,) = e.values
+    return tree.PythonCall(
+        e.type, (value if value.type.integral else to_int(value),), function=PythonFunction(store), is_stateful=True
+    )
+
+
+async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
+    if values[0] is None or values[0] < 0:
+        raise mysql_error(1210, "sleep")
+    await sleep(ctx, values[0], alone=False)
+    return 0
+
+
+@binds("sleep")
+def _bind_sleep(binder: Binder, e: FunctionCall) -> None:
+    seconds = e.args[0].constant
+    if not e.args[0].is_literal or isinstance(seconds, bytes):
+        _add_row_call(binder.context, e, _sleep_for_row)
+        return
+    if isinstance(seconds, str):
+        seconds = string_double(seconds)
+    if seconds is None or float(seconds) < 0:
+        raise mysql_error(1210, "sleep")
+    binder.context.sleeps.append(float(seconds))
+
+
+@binds(*SESSION_CALLS)
+def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+    """The call runs once before the query, unless its arguments read rows."""
+    context, function = binder.context, partial(SESSION_CALLS[e.operation], binder.context.plan_ctx.services)
+
+    async def run(_: Any, ctx: SessionContext, values: list[Any]) -> Any:
+        return await function(ctx, *values)
+
+    if any(one.origin or isinstance(one, BoundSubquery | BoundAggregate | BoundWindow) for one in e.walk()):
+        _add_row_call(context, e, run)
+        return None
+    context.calls.append(call := SessionCall(len(context.calls), run, e.args))
+    result = bind_session_value(e.operation, call.read_result, e.type, args=e.args)
+    return result if context.runs_calls_first else binder.add_row_form(result, None)
+
+
+@binds_syntax("default")
+def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    if len(node.expressions) != 1 or not isinstance(node.expressions[0], exp.Column):
+        raise mysql_error(1064, "DEFAULT", 1)
+    reference = binder.bind(node.expressions[0], scope)
+    column = None if reference.origin is None else reference.origin.column
+    if column is None:
+        raise mysql_error(1364, node.expressions[0].name)
+    value = binder.bind(default_of(column), Scope())
+    return FunctionCall("default", reference.type, (value,), row_form=tree.Unsupported(reference.type))
+
+
+@binds("roles_graphml")
+def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
+    raise unsupported("ROLES_GRAPHML")
+
+
+@binds("values")
+def _refuse_values(_: Binder, __: FunctionCall) -> None:
+    """Refuse VALUES() outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
+    raise mysql_error(1064, "", 1)

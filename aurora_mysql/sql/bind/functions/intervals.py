@@ -1,0 +1,126 @@
+"""Binds `date + INTERVAL n unit`, DATE_ADD, TIMESTAMPDIFF and their relatives."""
+
+from __future__ import annotations
+
+import re
+from decimal import Decimal
+from functools import partial
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_text, udf
+from aurora_mysql.sql.bind.row_forms.dates import check_date, make_shift_opcode, make_unit_opcode
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require, share
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.scalar.intervals import (
+    DATE_UNITS,
+    MAX_YEARS,
+    PER_YEAR,
+    SAFE_DATE,
+    derive_shifted_type,
+    unit_name,
+)
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
+
+_INTEGER = re.compile(r"-?[0-9]{1,9}")
+_DATE_CHARS, _DATETIME_CHARS = 10, 19
+
+
+def _bind_shift(binder: Binder, value: BoundExpr, amount: BoundExpr, unit: str, sign: int) -> BoundExpr:
+    """Bind `value + sign * INTERVAL amount unit`. The keywords are the unit, the sign, and a pinned amount or None."""
+    t, has_null = derive_shifted_type(value.type, amount, unit), "null" in (amount.type.kind, value.type.kind)
+    count = None if has_null else _pin_operands(binder.context, value, amount, unit)
+    name, is_date_string = "adddate" if sign > 0 else "subdate", not (t.temporal or has_null)
+    return make_call(binder, name, t, (value, amount), unit, sign, count, is_date_string=is_date_string)
+
+
+def _pin_operands(context: BindContext, value: BoundExpr, amount: BoundExpr, unit: str) -> int | None:
+    """Pin the literals that avoid a UDF, as in ``'2024-01-01' + INTERVAL '90' DAY``. Return the amount if it is one."""
+    count = None
+    if amount.is_literal and unit in PER_YEAR and unit != "SECOND" and _INTEGER.fullmatch(str(amount.value)):
+        limit = MAX_YEARS * PER_YEAR[unit]
+        count = max(-limit, min(int(context.pin(amount)), limit))
+    is_date = value.is_literal and unit in DATE_UNITS and SAFE_DATE.fullmatch(str(value.value))
+    if is_date and (
+        count is not None or derive_number_type(amount).integral or amount.type.kind in ("double", "float")
+    ):
+        context.pin(value)
+    return count
+
+
+def bind_interval(binder: Binder, value: exp.Expression, interval: exp.Interval, sign: int, scope: Scope) -> BoundExpr:
+    """Bind `value + sign * interval`."""
+    amount = interval.this
+    if isinstance(amount, exp.Literal) and amount.is_string and "param" not in amount.meta:
+        # The parser turns a number that is written in place, even a negative one, into a string.
+        is_number = re.fullmatch(r"-?\d+(\.\d+)?(E[-+]?\d+)?", amount.this, re.ASCII) is not None
+        amount = exp.Literal(
+            this=format(Decimal(amount.this), "f") if is_number else amount.this, is_string=not is_number
+        )
+    if isinstance(amount, exp.Literal) and not amount.is_string and amount.this.startswith("-"):
+        amount = exp.Neg(this=exp.Literal.number(amount.this[1:]))
+    count = binder.bind(amount.this if isinstance(amount, exp.Paren) else amount, scope)
+    return _bind_shift(binder, binder.bind(value, scope), count, unit_name(interval.args["unit"]), sign)
+
+
+def _bind_date_add(sign: int, binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    """Bind a function of a value and an interval, or a number of days."""
+    value, step = node.expressions
+    if isinstance(step, exp.Interval):
+        return bind_interval(binder, value, step, sign, scope)
+    return _bind_shift(binder, binder.bind(value, scope), binder.bind(step, scope), "DAY", sign)
+
+
+binds_syntax("adddate")(partial(_bind_date_add, 1))
+binds_syntax("subdate")(partial(_bind_date_add, -1))
+
+
+@binds_syntax("timestampadd")
+def _bind_timestampadd(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    unit, amount, value = node.expressions
+    return _bind_shift(binder, binder.bind(value, scope), binder.bind(amount, scope), unit_name(unit), 1)
+
+
+@row_rule("adddate", "subdate")
+def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
+    (value, amount), (unit, sign), t = e.values, e.keywords[:2], e.type
+    is_simple = amount.type.integral or (amount.type.kind == "string" and unit != "SECOND")
+    if value.type.kind == "time" or not is_simple or "_" in unit:
+        require(t.kind == value.type.kind != "date" and t.temporal and (is_simple or unit == "SECOND"))
+        require(amount.type.kind in ("int", "string", "decimal") and amount.type.display_scale is None)
+        add = udf("my_time_add" if t.kind == "time" else "my_date_add", unit, sign, warns=True)
+        return tree.PythonCall(t, (value if t.kind == "time" else to_datetime(value), to_text(amount)), function=add)
+    if amount.type.kind == "string":
+        amount = cast(types.INT, amount, "int")
+    result = call(types.datetime(t.scale), make_shift_opcode(unit, sign), check_date(value), amount)
+    if t.kind == "datetime":
+        return result
+    date = cast(types.DATE, result, "date")
+    if t.kind == "date":
+        return date
+    require(value.type.kind == "string" and unit != "MICROSECOND")
+    # The result for a string is as long as that string, unless the unit needs more. A fraction is left to DuckDB.
+    short = call(value.type, {"string": "limit_length"}, value, constant(_DATETIME_CHARS))
+    is_date = tree.Comparison(
+        types.BOOL, (call(types.INT, {"string": "length"}, short), constant(_DATE_CHARS)), operator="="
+    )
+    return share([value], tree.Case(t, (is_date, to_text(date if unit in DATE_UNITS else result), to_text(result))))
+
+
+@binds_syntax("timestampdiff")
+def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    unit, *values = node.expressions
+    return make_call(binder, "timestampdiff", types.INT, [binder.bind(one, scope) for one in values], unit_name(unit))
+
+
+@row_rule("timestampdiff")
+def _build_timestampdiff(_: BindContext, e: FunctionCall) -> Expr:
+    return call(e.type, make_unit_opcode("count", e.keywords[0]), *map(check_date, e.values))

@@ -1,0 +1,58 @@
+"""Binds deeply nested calls of one function (see :mod:`aurora_mysql.sql.parse.rewrites.nested_calls`) as a loop.
+
+This requires that a level returns the type of its input, and doesn't depend on the values of its literals.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.errors import unsupported
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import bind_call
+from aurora_mysql.sql.bind.operations.long_lists import describe_list
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import RepeatedCall
+from aurora_mysql.sql.functions.builtins import FUNCTIONS
+from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
+
+
+def is_nested_call(context: BindContext, node: exp.Anonymous) -> bool:
+    """Return True if `node` is the internal call for repeated levels, not a user's function of the same name."""
+    return node.this == NESTED and bool(node.expressions) and _is_list(context, node.expressions[-1])
+
+
+def _is_list(context: BindContext, literal: exp.Expression) -> bool:
+    index = literal.meta.get("param")
+    return index is not None and isinstance(context.plan_ctx.params[index], tuple)
+
+
+def bind_nested_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    """Bind a call for which `is_nested_call` is true. Raises 1235 if the levels differ in more than their values."""
+    (innermost, call, numbers), plan_ctx = node.expressions, binder.context.plan_ctx
+    initial = binder.bind(innermost, scope)
+    t, facts = initial.type, _list_kept_facts(initial)
+    lists = [describe_list(one) for one in (numbers, *call.find_all(exp.Literal)) if _is_list(binder.context, one)]
+    accumulator = BoundExpr("accumulator", t, row_form=tree.Unsupported(t), **facts)
+    args = [accumulator, *(binder.bind(argument, scope) for argument in call.expressions[1:])]
+    pinned, plan_ctx.pinned_params = plan_ctx.pinned_params, set()
+    level = bind_call(binder, FUNCTIONS[str(call.this).lower()], args)
+    needed, plan_ctx.pinned_params = plan_ctx.pinned_params, pinned
+    pinned |= needed
+    needs_values = any(one.param_index in needed or one.param_index in plan_ctx.sized_params for one in lists)
+    if needs_values or level.type != t or _list_kept_facts(level) != facts:
+        raise unsupported("levels that differ")
+    if t.integral and level.row_form is accumulator.row_form:  # such as ABS() of an unsigned value
+        return initial
+    e = RepeatedCall("repeated_call", t, (initial,), level=level, accumulator=accumulator, lists=lists, **facts)
+    return binder.add_row_form(e, None)
+
+
+def _list_kept_facts(e: BoundExpr) -> dict[str, Any]:
+    """Return the facts about `e` that a loop's accumulator has too, unlike those of a column or a literal."""
+    return {name: getattr(e, name) for name in ("explicit", "is_system_constant", "is_date_string", "may_be_time")}

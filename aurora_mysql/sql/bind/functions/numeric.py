@@ -1,0 +1,68 @@
+"""Binds the mathematical functions."""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds, row_rule
+from aurora_mysql.sql.bind.functions.control_flow import forward_argument
+from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, to_operands
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import conform, to_int, to_number
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.scalar.numeric import derive_rounded_type, find_integer_literal, read_constant_integer
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
+
+#: No number has a digit this far from its point.
+_MAX_PLACES = 400
+binds("mod")(lambda binder, e: bind_remainder(binder, *e.args))
+
+
+def _try_forward_integer(e: FunctionCall) -> BoundExpr | None:
+    """Return a call that leaves integers unchanged, if its argument is one without a conversion."""
+    return forward_argument(e, e.args[0]) if e.type.integral and e.type == e.args[0].type else None
+
+
+binds("ceiling", "floor")(lambda _, e: _try_forward_integer(e))
+binds("abs")(lambda _, e: _try_forward_integer(e) if e.type.kind == "uint" else None)
+
+
+@binds("round", "truncate")
+def _bind_rounding(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+    """The keyword is the number of places if that is constant. It reduces a DECIMAL's scale, and never raises it."""
+    t = derive_number_type(e.args[0])
+    places: int | None = 0
+    if len(e.args) > 1:
+        binder.context.pin(find_integer_literal(e.args[1]))
+        places = read_constant_integer(e.args[1])
+    if places is not None:
+        places = max(-_MAX_PLACES, min(places, _MAX_PLACES if t.kind == "double" else t.decimals))
+    e.type, e.keywords = derive_rounded_type(binder.context.settings, t, places, half=e.operation == "round"), (places,)
+    return _try_forward_integer(e) if places == 0 else None
+
+
+@row_rule("round", "truncate", "floor", "ceiling")
+def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
+    (value,), t = to_operands(e.values[:1], e.type), e.type
+    require(t.kind == "double" or value.type.kind != "double")
+    decimals = to_int(e.values[1]) if len(e.values) > 1 else constant(0)
+    rounding = "nearest" if e.operation == "round" else e.operation
+    opcode = make_opcode("arithmetic", "round", rounding, get_signedness(value.type))
+    return conform(call(value.type, opcode, value, decimals), t)
+
+
+@row_rule("abs")
+def _build_abs(_: BindContext, e: FunctionCall) -> Expr:
+    return call(e.type, make_opcode("arithmetic", "abs", get_signedness(e.type)), *to_operands(e.values, e.type))
+
+
+row_rule("sign")(lambda _, e: call(e.type, {"arithmetic": "sign"}, to_number(e.values[0])))
+
+
+@row_rule("rand")
+def _build_rand(_: BindContext, e: FunctionCall) -> Expr:
+    require(not e.args)
+    return tree.Random(e.type)

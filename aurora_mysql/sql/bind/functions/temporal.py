@@ -1,0 +1,239 @@
+"""Binds the functions of dates, times and the clock, apart from those with intervals."""
+
+from __future__ import annotations
+
+import datetime as dt
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import binds, binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_double, to_int, udf
+from aurora_mysql.sql.bind.row_forms.dates import check_date, convert, make_shift_opcode, to_local, to_utc
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.scalar.clock import READS_UTC
+from aurora_mysql.sql.functions.scalar.intervals import unit_name
+from aurora_mysql.sql.functions.scalar.temporal_conversion import (
+    ZERO_DATE_FUNCTION,
+    derive_precision,
+    find_strftime_pattern,
+    is_datetime_literal,
+)
+from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf import temporal_format
+from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE
+from aurora_mysql.sql.udf.temporal_text import read_moment
+
+_DATE_FIELDS = {
+    "year": "year", "quarter": "quarter", "month": "month", "dayofmonth": "day", "day": "day", "to_days": "to_days",
+    "dayofyear": "day_of_year", "dayofweek": "day_of_week", "weekday": "weekday", "last_day": "last_day",
+}  # fmt: skip
+_TIME_FIELDS = ("hour", "minute", "second", "microsecond")
+#: GET_FORMAT's patterns for a DATE, a TIME and a DATETIME.
+_FORMATS = {
+    "USA": ("%m.%d.%Y", "%h:%i:%s %p", "%Y-%m-%d %H.%i.%s"),
+    "JIS": ("%Y-%m-%d", "%H:%i:%s", "%Y-%m-%d %H:%i:%s"),
+    "ISO": ("%Y-%m-%d", "%H:%i:%s", "%Y-%m-%d %H:%i:%s"),
+    "EUR": ("%d.%m.%Y", "%H.%i.%s", "%Y-%m-%d %H.%i.%s"),
+    "INTERNAL": ("%Y%m%d", "%H%i%s", "%Y%m%d%H%i%s"),
+}
+
+
+def _extract(e: FunctionCall, field: str) -> Expr:
+    (value,) = e.values
+    if field in _TIME_FIELDS:
+        require(value.type.temporal)
+        return call(e.type, {"date": field}, value)
+    require(field in _DATE_FIELDS)
+    return call(e.type, {"date": _DATE_FIELDS[field]}, check_date(value))
+
+
+row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda _, e: _extract(e, e.operation))
+
+
+@binds_syntax("extract")
+def _bind_extract(binder: Binder, node: exp.Extract, scope: Scope) -> BoundExpr:
+    unit = unit_name(node.this)
+    return make_call(binder, "extract", types.INT, [binder.bind(node.expression, scope)], unit)
+
+
+@row_rule("extract")
+def _build_extract(context: BindContext, e: FunctionCall) -> Expr:
+    field = e.keywords[0].lower()
+    if field == "week" and context.settings.default_week_format:
+        return _build_week(context, e)
+    require(e.values[0].type.kind != "time")  # EXTRACT keeps its sign
+    if field != "year_month":
+        return _extract(e, field)
+    hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), _extract(e, "year"), constant(100))
+    return share(e.values, call(e.type, make_opcode("arithmetic", "add", "signed"), hundreds, _extract(e, "month")))
+
+
+@row_rule("week", "yearweek")
+def _build_week(context: BindContext, e: FunctionCall) -> Expr:
+    name = "yearweek" if e.operation == "yearweek" else "week"
+    value, *given = e.values
+    default = context.settings.default_week_format if name == "week" else 0
+    require(all(mode.type.kind == "int" for mode in given))
+    mode = tree.Coalesce(types.INT, (*given, constant(0))) if given else constant(default)
+    return tree.PythonCall(e.type, (to_datetime(value), mode), function=udf(f"my_{name}"))
+
+
+@row_rule("datediff")
+def _build_datediff(_: BindContext, e: FunctionCall) -> Expr:
+    days = (call(types.INT, {"date": "to_days"}, check_date(value)) for value in e.values)
+    return call(e.type, make_opcode("arithmetic", "subtract", "signed"), *days)
+
+
+@binds("date", "timestamp")
+def _bind_cast_function(binder: Binder, e: FunctionCall) -> None:
+    t = e.args[0].type
+    zero = 0 if len(e.args) > 1 else t.zero if t.temporal else types.zero_date_level(binder.context.settings.date_rules)
+    kind, scale = ("date", 0) if e.operation == "date" else ("datetime", derive_precision(*e.args))
+    e.type = SqlType(kind, scale=scale, zero=zero)
+
+
+@row_rule("date", "time", "timestamp")
+def _build_cast_function(context: BindContext, e: FunctionCall) -> Expr:
+    require(len(e.values) == 1 and (e.type.kind == "date" or e.values[0].type.temporal))
+    return convert(context, e.type, e.values[0])
+
+
+@binds_syntax(ZERO_DATE_FUNCTION)
+def _bind_zero_date(binder: Binder, node: exp.Anonymous, _: Scope) -> BoundExpr:
+    literal = node.expressions[0].name
+    value = read_moment(literal, ANY_DATE)[0]
+    assert isinstance(value, ZeroDate)
+    if len(literal) == len("0000-00-00"):
+        return make_call(binder, ZERO_DATE_FUNCTION, SqlType("date", zero=2), (), value.date())
+    return make_call(binder, ZERO_DATE_FUNCTION, SqlType("datetime", scale=6, zero=2), (), value)
+
+
+@row_rule("str_to_date")
+def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
+    require(e.type.kind != "time" and all(value.type.kind == "string" for value in e.values))
+    parse = udf("my_str_to_date", context.settings.date_rules.bits, warns=True)
+
+    def parse_real_date(run: tree.Run, text: str | None, pattern: str | None) -> Any:
+        if isinstance(result := parse.call(run, text, pattern), str):
+            raise tree.RestartInDuckDB  # a zero date
+        return result
+
+    parsed = tree.PythonCall(types.datetime(6), tuple(e.values), function=tree.PythonFunction(parse_real_date))
+    return cast(e.type, parsed, "date") if e.type.kind == "date" else parsed
+
+
+def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
+    return tree.PythonCall(e.type, (seconds,), function=udf("my_clamp_time", warns=True))
+
+
+@row_rule("sec_to_time")
+def _build_sec_to_time(_: BindContext, e: FunctionCall) -> Expr:
+    require(e.values[0].type.integral)
+    return _to_clamped_time(e, to_double(e.values[0]))
+
+
+@row_rule("timediff")
+def _build_timediff(_: BindContext, e: FunctionCall) -> Expr:
+    require({value.type.kind for value in e.values} in ({"time"}, {"datetime"}))
+    operands = tuple(value if value.type.kind == "time" else to_datetime(value) for value in e.values)
+    subtract = python(lambda end, start: (end - start).total_seconds())
+    return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, operands, function=subtract))
+
+
+@binds("addtime", "subtime")
+def _bind_addtime(_: Binder, e: FunctionCall) -> None:
+    value = e.args[0]
+    if value.type.temporal:
+        e.type = (types.time if value.type.kind == "time" else types.datetime)(derive_precision(*e.args))
+    else:
+        e.type, e.is_date_string, e.may_be_time = types.STRING, True, not is_datetime_literal(value)
+
+
+@row_rule("addtime", "subtime")
+def _build_addtime(_: BindContext, e: FunctionCall) -> Expr:
+    (value, addend), sign = e.values, 1 if e.operation == "addtime" else -1
+    require(value.type.kind in ("time", "datetime") and addend.type.kind == "time")
+    if value.type.kind == "time":
+        add = python(lambda start, more: (start + sign * more).total_seconds())
+        return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, (value, addend), function=add))
+    amount = tree.PythonCall(types.INT, (addend,), function=python(lambda more: more // dt.timedelta(microseconds=1)))
+    return call(e.type, make_shift_opcode("MICROSECOND", sign), value, amount)
+
+
+@binds("date_format", "from_unixtime")
+def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
+    """Pin a pattern with which DuckDB can format the value by itself."""
+    has_date = len(e.args) > 1 and (e.operation == "from_unixtime" or e.args[0].type.kind in ("date", "datetime"))
+    if has_date and binder.context.settings.lc_time_names == DEFAULT_LOCALE and find_strftime_pattern(e.args[1].value):
+        binder.context.pin(e.args[1])
+
+
+def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Expr:
+    require(context.settings.lc_time_names.lower() == "en_us" and pattern.type.kind == "string")
+    return call(t, {"date": "format"}, to_datetime(value), pattern, fallback=python(temporal_format.date_format))
+
+
+row_rule("date_format")(lambda context, e: _format(context, e.type, *e.values))
+row_rule("dayname")(lambda context, e: _format(context, e.type, e.values[0], constant("%W")))
+row_rule("monthname")(lambda context, e: _format(context, e.type, e.values[0], constant("%M")))
+
+
+@binds_syntax("get_format")
+def _bind_get_format(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
+    standard = binder.bind(node.expressions[1], scope)
+    patterns = _FORMATS.get(str(binder.context.pin(standard)).upper())
+    index = {"DATE": 0, "TIME": 1, "DATETIME": 2, "TIMESTAMP": 2}.get(node.expressions[0].name.upper())
+    if patterns is None or index is None:
+        return make_call(binder, "get_format", types.NULL, [standard])
+    return make_call(binder, "get_format", types.STRING, [standard], patterns[index])
+
+
+@row_rule(*READS_UTC)
+def _build_clock(context: BindContext, e: FunctionCall) -> Expr:
+    t = e.type
+    now: Expr = tree.CurrentTime(types.datetime(t.scale))
+    now = now if READS_UTC[e.operation] else to_local(now, context.settings)
+    return now if t.kind == "datetime" else cast(t, now, t.kind)
+
+
+@row_rule("unix_timestamp")
+def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
+    value: Expr = tree.CurrentTime(types.datetime())
+    if e.args:
+        require(e.values[0].type.kind in ("date", "datetime", "string"))
+        value = to_utc(e.values[0], context.settings)
+    return call(e.type, make_opcode("date", "to_epoch", e.type.scale), value)
+
+
+@row_rule("from_unixtime")
+def _build_from_unixtime(context: BindContext, e: FunctionCall) -> Expr:
+    value, *pattern = e.values
+    require(value.type.integral)
+    local = to_local(call(types.datetime(), {"date": "from_epoch"}, to_int(value)), context.settings)
+    return _format(context, e.type, local, *pattern) if pattern else local
+
+
+@binds_syntax("at time zone")
+def _bind_at_time_zone(binder: Binder, node: exp.AtTimeZone, scope: Scope) -> BoundExpr:
+    """Bind the operand of ``CAST(value AT TIME ZONE 'UTC' AS DATETIME)``. MySQL drops fractions of a second."""
+    literal = node.args["zone"].find(exp.Literal)
+    binder.context.pin_literals(literal)
+    if literal.name not in ("+00:00", "UTC"):
+        raise mysql_error(1298, literal.name)
+    value = binder.bind(node.this, scope)
+    is_column = value.type.declared is not None and value.type.declared.name == "timestamp"
+    if not (is_column or value.type.kind == "null" or TYPED_LITERAL in node.this.meta):
+        raise mysql_error(3998)
+    return make_call(binder, "at time zone", SqlType("datetime", zero=value.type.zero), [value])

@@ -1,0 +1,93 @@
+"""Binds the columns and the GROUP BY expressions that a grouped query reads outside of aggregates."""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bind.scope import Scope, display_name
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.groups import GroupedColumn
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.parse.bare_calls import is_bare_call
+from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+
+
+def normalize_names(node: exp.Expression, scope: Scope) -> exp.Expression | RelationColumn:
+    """Return the column that `node` names, or else a copy in which names such as ``a`` and ``t.a`` compare equal."""
+    node = unwrap_scalar(node)
+    if isinstance(node, exp.Column):
+        return _find_own_column(node, scope) or node
+    copy = node.copy()
+    for name in list(copy.find_all(exp.Column)):
+        if name.find_ancestor(exp.Query) is None and (column := _find_own_column(name, scope)) is not None:
+            name.set("this", exp.to_identifier(f"#{id(column)}", quoted=True))
+            name.set("table", None)
+            name.set("db", None)
+    return copy
+
+
+def _find_own_column(node: exp.Column, scope: Scope) -> RelationColumn | None:
+    """Return the column of `scope` that `node` names, unless ORDER BY or HAVING may take it for a select alias."""
+    is_alias = scope.alias_first and not node.table and node.name.lower() in scope.aliases
+    return None if is_alias else find_named_column(node, scope)
+
+
+def find_named_column(node: exp.Expression, scope: Scope) -> RelationColumn | None:
+    """Return the column of `scope` that `node` names, or None for any other expression and for an outer reference."""
+    while isinstance(node, exp.Paren):
+        node = node.this
+    if not isinstance(node, exp.Column) or isinstance(node.this, exp.Star) or is_bare_call(node):
+        return None
+    try:
+        return scope.find(node.name, node.table, node.db)
+    except MySQLError:
+        return None  # The name is ambiguous. Binding reports that, unless it belongs to a subquery or a join.
+
+
+def find_grouped(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr | None:
+    """Return the value of `node` in a group, if it is an item of GROUP BY other than a bare column."""
+    if scope.group is None or isinstance(node, exp.Column):
+        return None
+    if candidates := [(item, key) for item, key in scope.group.nodes if type(item) is type(node)]:
+        normalized = normalize_names(node, scope)
+        for item, key in candidates:
+            if item == normalized:
+                context.pin_literals(node)
+                return key
+    return None
+
+
+def check_grouping(e: BoundExpr, owner: Scope, node: exp.Column | None = None) -> BoundExpr:
+    """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group. Raises 1054, 1055, 1140."""
+    group, column = owner.group, e.origin
+    if group is None or owner.aggregate_depth:
+        return e
+    value = GroupedColumn("grouped_column", e.type, (e,), block=owner.block, name=e.name, row_form=e.row_form)
+    if column in group.bound.redundant:
+        value.origin = column
+    elif (key := group.columns.get(column)) is not None:
+        value.type, value.origin, value.row_form = key.type, key.origin, key.row_form
+    elif column not in group.determined:
+        if group.strict and column not in group.dependent_columns():
+            raise _make_ungrouped_error(column, owner, group, node)
+        value.is_ordered = not group.strict
+    return value
+
+
+def _make_ungrouped_error(column: RelationColumn, owner: Scope, group: Grouping, node: exp.Column | None) -> MySQLError:
+    table = () if column.relation is None else (column.relation.database, column.relation.alias)
+    full_name, number = ".".join(filter(None, (*table, column.name))), owner.item_number or 1
+    if group.implicit:
+        return mysql_error(1140, number, full_name)
+    if owner.clause == "having clause":
+        return mysql_error(1054, column.name if node is None else display_name(node), owner.clause)
+    return mysql_error(1055, number, "ORDER BY clause" if owner.clause == "order clause" else "SELECT list", full_name)
+
+
+def list_key_values(scope: Scope) -> list[BoundExpr]:
+    """Return the value that a group has for each item of GROUP BY."""
+    keys = () if scope.group is None else scope.group.bound.keys
+    return [key if key.origin is None else check_grouping(key.args[0], scope) for key in keys]

@@ -1,0 +1,149 @@
+"""Binds CAST, COLLATE, and the conversions between expressions and columns."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.collations.charsets import get_charset, get_collation
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
+from aurora_mysql.sql.bind.operations.operators import get_signedness
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import conversions, dates
+from aurora_mysql.sql.bind.row_forms.conversions import cast, to_double, to_number
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, require
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, relabel
+from aurora_mysql.sql.bound_tree.operators import ColumnConversion
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions import column_coercion
+from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
+from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import derive_cast_type
+from aurora_mysql.sql.type_rules.collations import derive_collated_type
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
+
+#: DuckDB pads to a greater length, because it checks the memory for the results of many rows together.
+_MAX_PADDED_BYTES = 4096
+#: `BoundCast.target`, by sqlglot's name of the type.
+_TARGETS = {
+    **dict.fromkeys(("CHAR", "VARCHAR", "CHARACTER_SET", "NCHAR", "TEXT", "NVARCHAR"), "string"),
+    **dict.fromkeys(("BINARY", "VARBINARY", "BLOB"), "binary"),
+    **{"BIGINT": "int", "INT": "int", "UBIGINT": "uint", "UINT": "uint", "TIMESTAMP": "datetime"},
+    **{name: name.lower() for name in ("DECIMAL", "DOUBLE", "FLOAT", "DATE", "DATETIME", "TIME", "YEAR", "JSON")},
+}
+
+
+def _warn_always(value: Expr) -> Expr:
+    """Return the operand of CAST, which warns about a TEXT value too."""
+    return value if value.type.warns_as_number else relabel(value, value.type.without_declaration())
+
+
+@binds(exp.Cast, exp.TryCast)
+def _bind_cast(binder: Binder, node: exp.Cast, scope: Scope) -> BoundExpr:
+    if node.meta.get(TYPED_LITERAL):
+        binder.context.pin_literals(node.this)
+        return bind_typed_literal(_get_type_name(node.to), str(node.this.this), binder.context.settings.tzinfo)
+    binder.context.pin_literals(node.to)
+    return bind_cast_to(binder, binder.bind(node.this, scope), node.to)
+
+
+def _get_type_name(to: exp.DataType) -> str:
+    return str(to.this.value if isinstance(to.this, exp.DataType.Type) else to.this)
+
+
+def bind_cast_to(binder: Binder, e: BoundExpr, to: exp.DataType) -> BoundCast:
+    """Bind ``CAST(e AS to)``. Raises as :func:`derive_cast_type` does."""
+    name, detail = _get_type_name(to), to.args.get("kind")
+    if (target := _TARGETS.get(name)) is None:
+        shape = str(detail).lower().replace("geometrycollection", "geomcollection")
+        if name != "USER-DEFINED" or shape not in GEOMETRY_TYPES:
+            raise misplaced_array_error() if name == "ARRAY" else unsupported(f"CAST AS {name}")
+        t = types.from_column_type(ColumnType(shape))
+        return binder.add_row_form(BoundCast("cast", t, (e,), target="geometry"), None)
+    charset = get_charset(detail.name).name if target == "string" and detail is not None else None
+    target, sizes = "binary" if charset == "binary" else target, [int(size.name) for size in to.expressions]
+    t = derive_cast_type(binder.context.settings, e.type, target, sizes, charset)
+    result = BoundCast("cast", t, (e,), target=target, length=sizes[0] if sizes else None, charset=charset)
+    result.is_implicit = target == "binary"
+    return binder.add_row_form(result, None if target == "year" else _make_cast)
+
+
+def _make_cast(context: BindContext, e: BoundCast) -> Expr:
+    (value,), t, length = e.values, e.type, e.length
+    if t.kind in ("int", "uint"):
+        number = value if value.type.integral else conversions.to_int(_warn_always(value))
+        if t.kind == "uint" and value.type.kind == "string" and not conversions.get_members(value.type):
+            return tree.PythonCall(t, (value,), function=conversions.udf("my_uint", warns=True))
+        require(t.kind == "int" or value.type.integral)
+        return cast(t, number, get_signedness(t))
+    if t.kind == "decimal":
+        is_text = value.type.kind == "string" and not conversions.get_members(value.type)
+        return cast(t, value if is_text else to_number(value), "decimal", t.precision, t.scale)
+    if t.kind in ("double", "float"):
+        return cast(t, to_double(value), t.kind)
+    if t.temporal:
+        return dates.convert(context, t, value)
+    if t.kind == "json":
+        if value.type.kind == "string":
+            return tree.PythonCall(t, (value,), function=conversions.udf("my_json_normal"))
+        return conversions.to_json(value)
+    require(t.kind in ("string", "binary"))
+    if t.kind == "binary":
+        data = conversions.to_bytes(value)
+        if length is None:
+            return tree.Relabel(t, (data,))
+        require(length <= _MAX_PADDED_BYTES)
+        return tree.PythonCall(t, (data,), function=conversions.udf("my_binary_cast", length, warns=True))
+    if t.charset in (None, "utf8mb4") and value.type.kind != "binary":
+        text, cut = conversions.to_text(value), conversions.udf("my_char_cast", warns=True)
+        return text if length is None else call(t, {"string": "limit_length"}, text, constant(length), fallback=cut)
+    raise NoRowFormError
+
+
+@binds(exp.Collate)
+def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> BoundExpr:
+    e, collation = binder.bind(node.this, scope), get_collation(node.expression.name.lower())
+    charset = (e.type.kind == "string" and e.type.charset) or binder.context.settings.character_set_connection
+    if e.type.textual and charset not in (collation.charset, "binary"):
+        raise mysql_error(1253, collation.name, charset)
+    result = BoundExpr("collate", derive_collated_type(e, collation.name), (e,), explicit=True)
+    return binder.add_row_form(result, lambda _, one: conversions.to_text(one.values[0]))
+
+
+def bind_column_coercion(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
+    """Bind the conversion of a value for its column, or of a program's variable to its declared type."""
+    e, target = binder.bind(node.expressions[0], scope), column_coercion.target_of(node)
+    if target is None:
+        declared = column_coercion.type_of(node)
+        assert declared is not None
+        t = types.from_column_type(declared)
+        t = replace(t, irregular=e.type.kind == "string", zero=t.zero and 2)
+        return binder.add_row_form(BoundExpr("of_column", t, (e,)), _make_declared_value)
+    is_text = target in types.NUMERIC and e.type.kind == "string" and not column_coercion.is_member(node.expressions[0])
+    return e if is_text else bind_for_column(binder, e, target)
+
+
+def _make_declared_value(context: BindContext, e: BoundExpr) -> Expr:
+    (value,), t = e.values, e.type
+    require(t.temporal or (t.kind == value.type.kind and t.kind in ("int", "string")))
+    return dates.convert(context, t, value) if t.temporal else value
+
+
+def bind_for_column(binder: Binder, e: BoundExpr, target: str) -> BoundExpr:
+    """Convert `e` for a column or a stored function's parameter of the kind `target`."""
+    if not column_coercion.needs_conversion(e.type, target) and not (e.branch_scale and target in ("string", "binary")):
+        return e
+    t = types.STRING
+    if e.type.kind == "string":
+        t = derive_number_type(e) if target in types.NUMERIC else types.BINARY
+    result = ColumnConversion("for_column", t, (e,), target=target)
+    return binder.add_row_form(result, lambda _, one: conversions.convert_for_column(one.values[0], target))

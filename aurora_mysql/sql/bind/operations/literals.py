@@ -1,0 +1,158 @@
+"""Binds literals, as parameters where the plan can then be reused."""
+
+from __future__ import annotations
+
+import datetime as dt
+from dataclasses import replace
+from decimal import Decimal
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, get_charset
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import to_bytes
+from aurora_mysql.sql.bind.rules import binds
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
+from aurora_mysql.sql.parse.fingerprint import measure_literal
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import derive_converted_type
+from aurora_mysql.sql.type_rules.literals import read_number
+from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.temporal_text import fraction_digits, read_datetime, read_time
+
+#: The operations that don't need the value of a literal, and whose result's metadata doesn't show how it is written.
+_PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
+_MAX_TYPED_LITERAL_CHARS = 1 << 16
+
+
+def bind_constant(t: SqlType, value: Any) -> BoundLiteral:
+    return BoundLiteral("literal", t, value=value, row_form=tree.Constant(t, value=value))
+
+
+def _bind_text(text: str, t: SqlType = types.STRING) -> BoundLiteral:
+    e = bind_constant(t, text)
+    e.has_literals = not text.isascii()
+    return e
+
+
+@binds(exp.Literal)
+def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> BoundExpr:
+    context, index, text, is_string = binder.context, node.meta.get("param"), node.this, node.is_string
+    t = SqlType("string", literal_charset=charset) if (charset := node.meta.get(LITERAL_CHARSET)) else types.STRING
+    if index is None:
+        return _bind_text(text, t) if is_string else bind_number(binder, text)
+    if not (is_string or text.isdigit()) and (fraction := _try_number_parameter(context, node, index)) is not None:
+        return fraction
+    # With the same fingerprint, a longer number may have another type.
+    if context.pinning or not (is_string or (text.isdigit() and len(text) < 20 and int(text) < 2**63)):
+        context.plan_ctx.pinned_params.add(index)
+        return _bind_text(text, t) if is_string else bind_number(binder, text)
+    t, value = (t, text) if is_string else (types.INT, int(text))
+    e = BoundLiteral("literal", t, value=value, param_index=index, parameter=index, has_literals=is_string)
+    e.row_form, e.is_placeholder = tree.Parameter(t, index=index), is_string and index in context.plan_ctx.placeholders
+    return e
+
+
+def bind_number(binder: Binder, text: str) -> BoundLiteral:
+    t, value = read_number(text)
+    e = BoundLiteral("literal", t, value=value, written=None if isinstance(value, int) else text)
+    number = tree.Constant(t, value=Decimal(value) if t.kind == "decimal" else value)
+    return binder.add_row_form(e, None if t.kind == "wide" else lambda *_: number)
+
+
+def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -> BoundExpr | None:
+    """Return a decimal or a double as a parameter, or None if the plan must depend on its value."""
+    user, value = node.parent, context.plan_ctx.params[index]
+    while isinstance(user, exp.Neg | exp.Paren):
+        user = user.parent
+    clause = node.find_ancestor(exp.Where, exp.Join, exp.Query)
+    is_plain = isinstance(user, _PLAIN_OPERATIONS) and not isinstance(clause, exp.Query)
+    if context.pinning or not (is_plain or context.is_for_rows_only):
+        return None
+    t = types.DOUBLE
+    if not isinstance(value, float):
+        whole_digits, scale = measure_literal(value)
+        if not isinstance(value, Decimal) or whole_digits + scale > types.MAX_DIGITS or scale > types.MAX_SCALE:
+            return None
+        t = types.decimal(max(whole_digits + scale, 1), scale)
+        context.plan_ctx.sized_params.add(index)
+    return BoundLiteral("literal", t, written=node.this, parameter=index, row_form=tree.Parameter(t, index=index))
+
+
+def literal_bytes(node: exp.HexString | exp.BitString) -> bytes:
+    """Return the value of ``x'4A'``, ``0x4A`` or ``b'101'``."""
+    digits = str(node.this)
+    if isinstance(node, exp.BitString):
+        return BytesLiteral(int(digits or "0", 2).to_bytes(max(1, (len(digits) + 7) // 8), "big"))
+    return BytesLiteral.from_digits(digits)
+
+
+def try_literal_bytes(node: exp.Expression) -> bytes | None:
+    """Return the value of ``x'4A'``, ``_binary x'4A'`` (which is never a number) and the like, else None."""
+    if isinstance(node, exp.HexString | exp.BitString):
+        return literal_bytes(node)
+    if isinstance(node, exp.Introducer) and str(node.this).lower() == "_binary":
+        data = try_literal_bytes(node.expression)
+        return None if data is None else bytes(data)
+    return None
+
+
+def bind_typed_literal(kind: str, text: str, tz: dt.tzinfo) -> BoundExpr:
+    """Bind DATE'...', TIME'...' or TIMESTAMP'...', converting an offset to `tz`. Raises 1525 if invalid."""
+    if len(text) > _MAX_TYPED_LITERAL_CHARS:
+        raise mysql_error(1525, kind, text[:128])
+    digits = fraction_digits(text)
+    if kind == "TIME":
+        value, is_complete = read_time(text, tz)
+        if value is None or not is_complete:
+            raise mysql_error(1525, "TIME", text)
+        return _bind_written(types.time(digits), value)
+    parsed, is_complete = read_datetime(text, tz)
+    if parsed is None or not is_complete or (kind == "DATE" and parsed.time() != dt.time(0)):
+        raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
+    if kind == "DATE":
+        return _bind_written(types.DATE, parsed.date())
+    return _bind_written(types.datetime(digits), parsed)
+
+
+def _bind_written(t: SqlType, value: Value) -> BoundLiteral:
+    return BoundLiteral("literal", t, written=value, row_form=tree.Constant(t, value=value))
+
+
+binds(exp.Null)(lambda *_: bind_constant(types.NULL, None))
+binds(exp.National)(lambda _, node, __: _bind_text(node.name))
+binds(exp.Boolean)(lambda _, node, __: _bind_written(types.BOOL, int(node.this)))
+
+
+@binds(exp.HexString, exp.BitString)
+def _bind_bytes(binder: Binder, node: exp.HexString | exp.BitString, _: Scope) -> BoundExpr:
+    binder.context.pin_literals(node)
+    data = literal_bytes(node)
+    e, text = bind_constant(types.BINARY, bytes(data)), data.decode(errors="replace")
+    e.value, e.as_text = data, _bind_text(text) if text.encode() == data else None
+    return e
+
+
+@binds(exp.Introducer)
+def _bind_introducer(binder: Binder, node: exp.Introducer, scope: Scope) -> BoundExpr:
+    """Bind ``_charset'text'``, which names the character set of the bytes that the client sent."""
+    e, charset = binder.bind(node.expression, scope), get_charset(str(node.this).lower().lstrip("_")).name
+    if charset == "binary":
+        result = BoundExpr("introducer", types.BINARY, (e,), as_text=e if e.type == types.STRING else e.as_text)
+        return binder.add_row_form(result, lambda _, one: tree.Relabel(one.type, (to_bytes(one.values[0]),)))
+    if e.type.kind not in ("string", "binary"):
+        return e
+    is_unchanged = e.type.kind == "string" and e.type.byte_codec == NON_UTF8_CODECS.get(charset)
+    t = replace(e.type if is_unchanged else derive_converted_type(types.BINARY, charset), collation=None)
+    result = BoundExpr(
+        "introducer", replace(t, literal_charset=charset), (e,), **e.copy_facts() if is_unchanged else {}
+    )
+    return binder.add_row_form(result, (lambda _, one: one.values[0]) if is_unchanged else None)

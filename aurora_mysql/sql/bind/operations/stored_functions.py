@@ -1,0 +1,134 @@
+"""Binds calls of stored functions."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from decimal import Decimal
+from functools import partial
+from typing import TYPE_CHECKING
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Routine, routine_level
+from aurora_mysql.catalog.values.zero_date import decode_zero_date
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.operations.casts import bind_for_column
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column, to_displayed
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
+from aurora_mysql.sql.bound_tree.tree import Expr, PythonCall, PythonFunction, Run
+from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.column_coercion import needs_conversion
+from aurora_mysql.sql.functions.row_calls import Tables
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.function import evaluate, is_pure
+from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.sys_schema import find_routine
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
+
+if TYPE_CHECKING:
+    from aurora_mysql.sql.context.services import InstanceServices
+
+_CONDITIONS = ("where clause", "on clause", "having clause")
+
+
+@dataclass(frozen=True, slots=True)
+class StoredCall:
+    """One call site of a stored function."""
+
+    routine: Routine
+    #: The call as written, for error messages.
+    text: str
+    #: Evaluate it for every row, even for arguments seen before.
+    per_row: bool
+    #: For each argument, whether it is a date or datetime.
+    date_arguments: tuple[bool, ...] = ()
+
+    def values(self, arguments: Sequence[Value]) -> list[Value]:
+        """Convert arguments to values. DuckDB returns a date outside Python's range as a string."""
+        return [
+            decode_zero_date(value) if is_date and isinstance(value, str) else value
+            for value, is_date in zip(arguments, self.date_arguments, strict=True)
+        ]
+
+    async def evaluate(
+        self, arguments: Sequence[Value], services: InstanceServices, ctx: SessionContext, tx: Transaction, busy: Tables
+    ) -> Value:
+        """Run the function, which may not write the tables `busy`. Raises the function's MySQLError."""
+        return await evaluate(self.routine, self.text, self.values(arguments), services, ctx, tx, busy)
+
+
+def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, database: str = "") -> BoundExpr:
+    """Bind a stored function call, and record that it requires EXECUTE.
+
+    `database` defaults to that of the statement or view.
+
+    Raises:
+        MySQLError: 1046, 1305, 1318.
+    """
+    plan_ctx, context = binder.context.plan_ctx, binder.context
+    name, nodes = called.name, called.expressions
+    database = database or binder.queries.database
+    if database:
+        with plan_ctx.needs.use_context(get_security_context(called)):
+            plan_ctx.require("EXECUTE", database, routine_level("FUNCTION", name))
+    routine = find_routine(plan_ctx.catalog, database, "FUNCTION", name) if database else None
+    if routine is None:
+        raise mysql_error(1305, "FUNCTION", f"{database}.{name}" if database else name)
+    require_definer_execute(plan_ctx.needs, routine)
+    full_name = f"{database}.{routine.name}"
+    program = routine_program(routine)
+    if len(nodes) != len(program.parameters):
+        raise mysql_error(1318, "FUNCTION", full_name, len(program.parameters), len(nodes))
+    arguments = given = [binder.bind(node, scope) for node in nodes]
+    constant = all(e.is_literal for e in arguments)
+    kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
+    arguments = [
+        e if e.type.numeric else bind_for_column(binder, e, kind) for e, kind in zip(arguments, kinds, strict=True)
+    ]
+    # In a condition, a deterministic call with constant arguments is evaluated once.
+    once = routine.deterministic and constant and scope.clause in _CONDITIONS
+    per_row = not is_pure(routine, plan_ctx.catalog) and not once
+    source_text = f"{name}({', '.join(n.sql(dialect='mysql') for n in nodes)})"
+    date_arguments = tuple(e.type.kind in ("date", "datetime") for e in arguments)
+    call = StoredCall(routine, source_text, per_row, date_arguments)
+    context.stored_calls.append(call)
+    assert program.returns is not None
+    t = types.from_column_type(program.returns.type)
+    if t.kind == "string" and t.collation is None:
+        t = SqlType("string", collation=routine.creation.database_collation, declared=t.declared)
+    if t.kind == "string":
+        # Like a literal, the result gives way to a column's collation.
+        is_default = t.collation == plan_ctx.settings.collation_connection
+        t = replace(t, collation=None) if is_default else replace(t, coercible=True)
+    e = binder.add_row_form(BoundStoredCall("stored_call", t, arguments, number=len(context.stored_calls) - 1), None)
+    if (state := binder.state) is not None:
+        function = PythonFunction(partial(_call, call, t.kind, plan_ctx.services), may_wait=True, runs_query=True)
+        values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
+        is_stateful = state.has_calls and scope.clause not in _CONDITIONS
+        e.row_form = PythonCall(t, values, function=function, is_volatile=True, is_stateful=is_stateful)
+    return e
+
+
+def _bind_argument(e: BoundExpr, kind: str) -> Expr:
+    value = to_displayed(get_row_form(e))
+    try:
+        return value if e.type.numeric or not needs_conversion(e.type, kind) else convert_for_column(value, kind)
+    except NoRowFormError:
+        return value
+
+
+async def _call(call: StoredCall, kind: str, services: InstanceServices, run: Run, *arguments: Value) -> Value:
+    """Call a function for the row executor. The statement's plan has marked the tables that it may not write."""
+    assert run.tx is not None
+    value = await evaluate(call.routine, call.text, arguments, services, run.ctx, run.tx, ())
+    if isinstance(value, str) and kind in ("decimal", "wide"):
+        return Decimal(value)
+    return decode_zero_date(value) if isinstance(value, str) and kind in ("date", "datetime") else value

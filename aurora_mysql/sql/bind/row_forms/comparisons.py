@@ -1,0 +1,183 @@
+"""Binds comparisons: converts both operands to the type in which MySQL compares them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.row_forms.conversions import (
+    cast,
+    to_bytes,
+    to_datetime,
+    to_double,
+    to_json,
+    to_number,
+    to_time,
+    to_unrounded,
+    udf,
+)
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require, share
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
+from aurora_mysql.sql.context.statement_values import warn_conversion
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import common_collation
+from aurora_mysql.sql.type_rules.comparisons import (
+    ORDERED,
+    adopt_character_set,
+    find_rounded_scale,
+    find_tolerance,
+    is_exact_key_search,
+)
+from aurora_mysql.sql.type_rules.literals import (
+    TemporalLiteral,
+    convert_year,
+    literal_decimal,
+    literal_number,
+    number_warning,
+)
+from aurora_mysql.sql.type_rules.typed import Typed
+from aurora_mysql.sql.type_rules.types import SqlType
+
+COMPARISONS: dict[type, str] = {
+    exp.EQ: "=",
+    exp.NEQ: "<>",
+    exp.LT: "<",
+    exp.LTE: "<=",
+    exp.GT: ">",
+    exp.GTE: ">=",
+    exp.NullSafeEQ: "<=>",
+}
+
+
+def check_comparison(context: BindContext, operator: str, a: Typed, c: Typed, *, is_listed: bool = False) -> None:
+    """Pin the literals whose values decide how two operands are compared. Raises 1267 and 1525."""
+    if a.type.numeric and c.type.numeric:
+        return
+    kinds = {a.type.kind, c.type.kind}
+    if kinds == {"string"} or ("null" in kinds and (a.type.conflict or c.type.conflict)):
+        common_collation(a, c, operator, context.settings.collation_connection)
+    for e, other in ((a, c.type), (c, a.type)):
+        is_text = e.type.kind == "string"
+        if (other.temporal and e.type.numeric) or (other.kind == "wide" and is_text):
+            context.pin(e)
+        elif other.temporal and is_text and e.constant is not None:
+            _make_temporal_rules(context, e, other, is_listed).convert(e.value)
+
+
+def _make_temporal_rules(context: BindContext, e: Typed, other: SqlType, is_listed: bool) -> TemporalLiteral:
+    return TemporalLiteral(
+        other.kind, context.settings.date_rules, context.settings.tzinfo, is_listed, e.is_placeholder
+    )
+
+
+def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, is_listed: bool = False) -> Expr:
+    """Return the row form of ``a operator c``. `is_listed` within IN, BETWEEN and CASE."""
+    a, c = adopt_character_set(a, c)
+    operands, kinds, collation = (get_row_form(a), get_row_form(c)), {a.type.kind, c.type.kind}, None
+    if "null" in kinds:
+        pass
+    elif a.type.temporal or c.type.temporal:
+        operands = _to_temporal(context, a, c, is_listed), _to_temporal(context, c, a, is_listed)
+    elif "json" in kinds:
+        require(operator != "<=>")
+        order = call(types.INT, {"json": "compare"}, *map(to_json, operands), fallback=udf("my_json_compare"))
+        operands = order, constant(0)
+    elif a.type.numeric or c.type.numeric:
+        operands = _to_numeric(context, operator, a, c), _to_numeric(context, operator, c, a)
+        if not is_listed and operator != "<=>" and (tolerance := find_tolerance(a, c)) is not None:
+            operands = _subtract_within(get_row_form(a), get_row_form(c), float(tolerance)), constant(0)
+    elif "binary" in kinds:
+        operands = to_bytes(operands[0]), to_bytes(operands[1])
+    else:
+        collation = common_collation(a, c, operator, context.settings.collation_connection)
+    return tree.Comparison(types.BOOL, operands, operator=operator, collation=collation)
+
+
+def _convert_literal(convert: Callable[[Any], Any], warning_for: Callable[[Any], str]) -> PythonFunction:
+    def call_converter(run: Run, text: str) -> Any:
+        if message := warning_for(text):
+            warn_conversion(run.ctx, message)
+        return convert(text)
+
+    return PythonFunction(call_converter)
+
+
+def _to_temporal(context: BindContext, e: BoundExpr, other: BoundExpr, is_listed: bool) -> Expr:
+    value, is_time = get_row_form(e), other.type.kind == "time"
+    if e.type.temporal:
+        require(not other.type.temporal or is_time == (e.type.kind == "time"))
+        return value
+    require(e.type.kind == "string")
+    if not e.is_literal:
+        return to_time(value) if is_time else to_datetime(value)
+    rules = _make_temporal_rules(context, e, other.type, is_listed)
+    fallback = _convert_literal(rules.convert, rules.warning_for)
+    return cast(
+        types.time(6) if is_time else types.datetime(6), value, "time" if is_time else "datetime", fallback=fallback
+    )
+
+
+def _subtract_within(a: Expr, c: Expr, tolerance: float) -> Expr:
+    """Return a difference, or 0 if it is below `tolerance`."""
+    difference = call(types.DOUBLE, make_opcode("arithmetic", "subtract", "signed"), to_double(a), to_double(c))
+    distance = call(types.DOUBLE, make_opcode("arithmetic", "abs", "signed"), difference)
+    is_near = tree.Comparison(types.BOOL, (distance, tree.Constant(types.DOUBLE, value=tolerance)), operator="<")
+    return share([difference], tree.Case(types.DOUBLE, (is_near, constant(0), difference)))
+
+
+def _round_to_float(value: Expr, scale: int) -> Expr:
+    """Convert a number to a FLOAT, unless it has more than `scale` decimals."""
+    number = to_double(value)
+    rounded = call(types.DOUBLE, make_opcode("arithmetic", "round", "nearest", "signed"), number, constant(scale))
+    fits = tree.Comparison(types.BOOL, (rounded, number), operator="=")
+    return share([number], tree.Case(types.DOUBLE, (fits, call(types.DOUBLE, {"convert": "float"}, number), number)))
+
+
+def _to_numeric(context: BindContext, operator: str, e: BoundExpr, other: BoundExpr) -> Expr:
+    value, t = get_row_form(e), other.type
+    if context.is_in_condition and (scale := find_rounded_scale(other, e)) is not None:
+        return _round_to_float(value, scale)
+    if t.is_year and e.is_literal and e.type.kind in ("string", "int"):
+        year = tree.PythonCall(types.INT, (value,), function=PythonFunction(lambda _, given: convert_year(given)))
+        is_whole = tree.Comparison(types.BOOL, (value, constant(100)), operator=">=")
+        return tree.Case(types.INT, (is_whole, value, year)) if e.type.kind == "int" else year
+    if e.type.kind == "string" and e.is_literal and (t.integral or t.kind == "decimal"):
+        convert: Callable[[Any], Any] = literal_number
+        if t.kind == "decimal":
+            convert = partial(literal_decimal, whole_digits=t.precision - t.scale, scale=t.scale)
+        return cast(types.decimal(38, 0), value, "number", fallback=_convert_literal(convert, number_warning))
+    if is_exact_key_search(operator, e, other):
+        fallback = _convert_literal(literal_number, number_warning)
+        return cast(types.decimal(38, 0), value, "number", fallback=fallback)
+    require(t.kind != "wide" or e.type.numeric)
+    return to_number(value) if not e.type.numeric else value if t.integral else to_unrounded(value)
+
+
+def compare_rows(context: BindContext, operator: str, pairs: Sequence[tuple[BoundExpr, BoundExpr]]) -> Expr:
+    if operator not in ORDERED:
+        parts = tuple(compare(context, operator, *pair) for pair in pairs)
+        return parts[0] if len(parts) == 1 else (tree.Or if operator == "<>" else tree.And)(types.BOOL, parts)
+    result = compare(context, operator, *pairs[-1])
+    for pair in reversed(pairs[:-1]):
+        is_tied = tree.And(types.BOOL, (compare(context, "=", *pair), result))
+        result = tree.Or(types.BOOL, (compare(context, operator[0], *pair), is_tied))
+    return share([get_row_form(side) for pair in pairs[:-1] for side in pair], result)
+
+
+def compare_with_list(context: BindContext, e: BoundExpr, values: Sequence[BoundExpr]) -> Expr:
+    """Return the row form of IN with a list."""
+    subject = get_row_form(e)
+    tests = [compare(context, "=", e, value, is_listed=len(values) > 1) for value in values]
+    comparisons = [test for test in tests if isinstance(test, tree.Comparison) and test.operands[0] is subject]
+    collations = {one.collation for one in comparisons if one.operands[1].type.kind != "null"}
+    if len(tests) == 1:
+        return tests[0]
+    if len(comparisons) < len(tests) or len(collations) != 1:
+        return share([subject], tree.Or(types.BOOL, tuple(tests)))
+    return tree.InList(types.BOOL, (subject, *(one.operands[1] for one in comparisons)), collation=collations.pop())

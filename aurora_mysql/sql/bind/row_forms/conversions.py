@@ -1,0 +1,250 @@
+"""MySQL's implicit conversions as nodes of the bound tree. They raise NoRowFormError for rare types."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from aurora_mysql.catalog.values.json_format import json_number_text
+from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
+from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
+from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.registry import find_udf
+
+#: Rounding to a scale never overflows this precision.
+ANY_PRECISION = 99
+
+
+def cast(t: SqlType, value: Expr, name: str, *options: Any, fallback: PythonFunction | None = None) -> Expr:
+    return tree.Cast(t, (value,), opcode=make_opcode("convert", name, *options), fallback=fallback)
+
+
+def udf(name: str, *more: Any, warns: bool = False) -> PythonFunction:
+    """Return the Python function to which DuckDB's form of the same operation leaves unusual values."""
+    return python(find_udf(name), *more, warns=warns)
+
+
+def get_members(t: SqlType) -> tuple[str, ...]:
+    return t.declared.values if t.declared is not None and t.kind == "string" else ()
+
+
+def round_to_scale(value: Expr, t: SqlType) -> Expr:
+    return cast(t, value, "decimal", ANY_PRECISION, t.scale)
+
+
+def to_displayed(value: Expr) -> Expr:
+    """Drop the digits of a quotient that a client doesn't see."""
+    t = value.type
+    if t.kind != "decimal" or t.display_scale is None:
+        return value
+    return round_to_scale(value, types.decimal(t.precision - t.scale + t.display_scale + 1, t.display_scale))
+
+
+def to_number(value: Expr) -> Expr:
+    """Convert to an integer, a decimal or a double."""
+    t = value.type
+    if t.kind in ("int", "uint", "decimal", "double"):
+        return drop_branch_text(value)
+    if t.kind in ("bool", "bit", "float", "null"):
+        return relabel(value, {"bool": types.INT, "bit": types.UINT}.get(t.kind, types.DOUBLE))
+    if t.temporal:
+        return cast(types.decimal(20, t.scale) if t.scale else types.INT, value, "digits", t.scale)
+    if isinstance(value, tree.Constant) and isinstance(value.value, bytes) and len(value.value) <= 8:
+        return tree.Constant(types.UINT, value=int.from_bytes(value.value))
+    if members := get_members(t):
+        if t.declared is not None and t.declared.name == "set":
+            return tree.PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
+        return call(types.INT, {"convert": "member_number"}, value, *map(constant, members))
+    require(t.kind in ("string", "binary") and not isinstance(value, tree.DateString))
+    return cast(types.DOUBLE, to_text(value), "double", fallback=_parse_number("my_num", t))
+
+
+def _parse_number(name: str, t: SqlType) -> PythonFunction:
+    return udf(name, warns=True) if t.warns_as_number else udf(name, 0)
+
+
+def to_double(value: Expr) -> Expr:
+    number = value if value.type.kind == "wide" else to_number(to_unrounded(value))
+    return number if number.type.kind == "double" else cast(types.DOUBLE, number, "double")
+
+
+def _is_numeric_text(value: Expr) -> bool:
+    return value.type.kind == "string" and not get_members(value.type)
+
+
+def to_int(value: Expr) -> Expr:
+    """Convert to the nearest BIGINT, or a string to its leading integer."""
+    if _is_numeric_text(value):
+        return cast(types.INT, value, "int", fallback=_parse_number("my_int", value.type))
+    require(value.type.kind != "binary" or isinstance(value, tree.Constant))
+    number = to_number(value)
+    return number if number.type.kind == "int" else cast(types.INT, number, "int")
+
+
+def to_bits(value: Expr) -> Expr:
+    """Convert an integer to its 64 bits."""
+    require(value.type.integral or value.type.kind == "null")
+    return value if value.type.kind in ("uint", "bit") else cast(types.UINT, value, "unsigned")
+
+
+def to_condition(value: Expr) -> Expr:
+    t = value.type
+    if t.integral or t.kind == "null":
+        return value
+    return cast(types.BOOL, value if t.temporal or t.kind == "wide" else to_number(value), "bool")
+
+
+def to_text(value: Expr) -> Expr:
+    if isinstance(value, tree.BranchValue) and value.shown is not None:
+        return value.shown
+    t = value.type
+    if t.kind in ("string", "null"):
+        return value
+    if t.kind == "json":
+        return call(types.JSON_TEXT, {"json": "text"}, value, fallback=python(strip_tags))
+    if t.kind == "binary":
+        return cast(types.STRING, value, "text", 0, fallback=udf("my_btext"))
+    require(t.kind not in ("bit", "wide") and not (t.declared and t.declared.zerofill))
+    if t.kind in ("float", "double"):
+        require(not t.scale and (t.declared is None or t.declared.scale is None))
+    if t.kind == "float":
+        return cast(types.STRING, value, "float_text")
+    return cast(types.STRING, to_displayed(value), "text", t.scale if t.temporal else 0)
+
+
+def to_stored_text(value: Expr) -> Expr:
+    """Convert to the string that a document or a string column gets."""
+    return value.stored if isinstance(value, tree.BranchValue) else to_text(value)
+
+
+def to_bytes(value: Expr) -> Expr:
+    t = value.type
+    if t.kind == "bit" and t.declared is not None:
+        return cast(types.BINARY, value, "bit_bytes", ((t.declared.length or 1) + 7) // 8)
+    if (codec := t.byte_codec) is not None:
+        return tree.PythonCall(types.BINARY, (value,), function=python(str.encode, codec))
+    return value if t.kind == "binary" else cast(types.BINARY, to_text(value), "bytes")
+
+
+def to_datetime(value: Expr) -> Expr:
+    """Convert to a valid datetime. A zero date or an unusual string makes DuckDB run the statement."""
+    require(value.type.kind in ("date", "datetime", "string", "null"))
+    return cast(types.datetime(value.type.scale if value.type.temporal else 6), value, "datetime")
+
+
+def to_time(value: Expr) -> Expr:
+    require(value.type.temporal or value.type.kind in ("string", "null"))
+    return value if value.type.kind == "time" else cast(types.time(6), value, "time")
+
+
+def to_json(value: Expr) -> Expr:
+    t = value.type
+    if t.kind in ("json", "null"):
+        return value
+    if t.kind == "bool":
+        is_false = tree.Comparison(types.BOOL, (value, constant(0)), operator="=")
+        return tree.Let(
+            types.JSON,
+            (value, tree.Case(types.JSON, (value, constant("true"), is_false, constant("false"), constant(None)))),
+        )
+    if t.kind in ("int", "uint") and not t.is_year:
+        return cast(types.JSON, value, "text", 0)
+    if t.kind == "decimal":
+        return call(
+            types.JSON,
+            {"string": "concat"},
+            constant(JsonTag.DECIMAL.text),
+            to_stored_text(relabel(value, t.without_declaration())),
+        )
+    require(t.kind == "string")
+    return tree.Cast(types.JSON, (value,), opcode={"json": "quote"}, fallback=udf("my_json_quote"))
+
+
+def to_document(value: Expr) -> Expr:
+    return value if value.type.kind == "json" else to_text(value)
+
+
+def convert(value: Expr, t: SqlType) -> Expr:
+    """Convert a branch of CASE, COALESCE or UNION to the common type `t`."""
+    kind = value.type.kind
+    if kind == "null" or (kind == t.kind and (kind not in ("decimal", "wide") or value.type.scale == t.scale)):
+        return value
+    match t.kind:
+        case "int" | "uint" | "bit" | "bool" if value.type.integral:
+            return value
+        case "decimal":
+            return round_to_scale(to_number(to_unrounded(value)), t)
+        case "double":
+            return to_double(value)
+        case "float":
+            return cast(t, to_number(value), "float")
+        case "string":
+            return to_text(to_number(value) if kind == "bit" else value)
+        case "binary":
+            return to_bytes(value)
+        case "datetime":
+            return to_datetime(value)
+        case "json":
+            return to_json(value)
+    raise NoRowFormError
+
+
+def convert_for_column(value: Expr, target: str) -> Expr:
+    """Convert a value that `needs_conversion` for a column of the kind `target`."""
+    if value.type.kind == "json" and target not in ("string", "binary"):
+        return tree.PythonCall(types.STRING, (value,), function=python(json_number_text))
+    if target in types.NUMERIC:
+        return to_number(value)
+    return to_bytes(value) if value.type.kind == "string" else to_stored_text(value)
+
+
+def conform(value: Expr, t: SqlType) -> Expr:
+    """Give the result of an operation on exact numbers the representation of its type `t`."""
+    if t.kind == "decimal":
+        return round_to_scale(value, t)
+    return cast(t, value, "int") if t.kind == "int" and not value.type.integral else relabel(value, t)
+
+
+def make_equality_key(value: Expr) -> Expr:
+    """Return the value by which GROUP BY, DISTINCT and PARTITION BY compare."""
+    if value.type.kind == "string":
+        collation = value.type.collation or CONNECTION_COLLATION
+        return tree.CollationKey(types.BINARY, (value,), collation=collation, is_sorted=False)
+    return make_sort_key(value) if value.type.kind == "json" else value
+
+
+def make_sort_key(value: Expr) -> Expr:
+    t = value.type
+    if get_members(t):
+        return to_number(value)
+    if t.kind == "string":
+        return tree.CollationKey(types.BINARY, (value,), collation=t.collation or CONNECTION_COLLATION, is_sorted=True)
+    return tree.PythonCall(types.BINARY, (value,), function=udf("my_json_order")) if t.kind == "json" else value
+
+
+def make_text_sort_key(value: Expr) -> Expr:
+    """Return the key by which MIN and MAX compare. They take an ENUM for its text."""
+    return make_sort_key(relabel(value, replace(value.type, declared=None)))
+
+
+def make_order_term(value: Expr, *, descends: bool = False) -> OrderTerm:
+    """Return a term of ORDER BY. A TIMESTAMP sorts by the instant, also where the local time repeats."""
+    value = value.operands[0] if isinstance(value, tree.LocalTime) else value
+    return OrderTerm(value, make_sort_key(value), descends)
+
+
+def make_group_term(value: Expr) -> OrderTerm:
+    return OrderTerm(value, make_equality_key(value))
+
+
+def to_unrounded(value: Expr) -> Expr:
+    """Return `value` for an operation that is not on integers, and so sees all digits that a variable has gained."""
+    inner = value
+    while isinstance(inner, tree.Relabel):
+        inner = inner.operands[0]
+    return inner.operands[0] if isinstance(inner, tree.RoundedVariable) else value

@@ -1,0 +1,57 @@
+"""Builds the row forms of time zone conversions, temporal casts and intervals."""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_time, udf
+from aurora_mysql.sql.bind.row_forms.nodes import call, make_opcode, require
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.type_rules.types import SqlType
+
+_MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
+_SECOND_US = 1_000_000
+_MICROSECONDS = {
+    "WEEK": 7 * 86_400 * _SECOND_US, "DAY": 86_400 * _SECOND_US, "HOUR": 3600 * _SECOND_US, "MINUTE": 60 * _SECOND_US,
+    "SECOND": _SECOND_US, "MICROSECOND": 1,
+}  # fmt: skip
+
+
+def to_local(value: Expr, settings: SessionSettings) -> Expr:
+    """Convert a time in UTC to the session's time zone."""
+    if settings.zone_name == "UTC":
+        return value
+    fallback = udf("my_convert_tz", "UTC", settings.zone_name)
+    return tree.LocalTime(value.type, (value,), opcode={"date": "from_utc"}, fallback=fallback)
+
+
+def to_utc(value: Expr, settings: SessionSettings) -> Expr:
+    if isinstance(value, tree.LocalTime):
+        return value.operands[0]
+    return value if settings.zone_name == "UTC" else call(value.type, {"date": "to_utc"}, value)
+
+
+def check_date(value: Expr) -> Expr:
+    """Return a date, or a string, which the row executor reads as one if it has the standard format."""
+    require(value.type.kind in ("date", "datetime", "string", "null"))
+    return value
+
+
+def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
+    """Bind CAST to a date or a time, or a function that does the same."""
+    if t.kind == "date":
+        return cast(t, check_date(value), "date")
+    rounding = "truncate" if context.settings.date_rules.truncates_fractions else "nearest"
+    return cast(t, to_time(value) if t.kind == "time" else to_datetime(value), "fraction", t.scale, rounding)
+
+
+def make_shift_opcode(unit: str, sign: int) -> tree.Opcode:
+    return make_unit_opcode("add", unit.upper().removeprefix("SQL_TSI_"), sign)
+
+
+def make_unit_opcode(verb: str, unit: str, sign: int = 1) -> tree.Opcode:
+    """Return the opcode that adds or counts intervals of a simple unit. `verb` is "add" or "count"."""
+    require(unit in _MONTHS or unit in _MICROSECONDS)
+    name, size = ("months", _MONTHS[unit]) if unit in _MONTHS else ("microseconds", _MICROSECONDS[unit])
+    return make_opcode("date", f"{verb}_{name}", sign * size)

@@ -1,0 +1,198 @@
+"""Name resolution: the relations, select aliases, grouping and CTEs that are visible to an expression."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from sqlglot import exp
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.queries import BoundQuery, CteKey
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Join
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.bound_tree.tree import Aggregate, Block, OrderTerm, Query, Source, WindowCall
+
+if TYPE_CHECKING:
+    from aurora_mysql.sql.context.plan import PlanContext
+
+#: The limit per FROM clause, as in MySQL.
+MAX_TABLES = 61
+#: The clauses in which the select list decides between columns of the same name.
+_SEE_SELECT_LIST = ("group statement", "having clause")
+#: A select item: (expression, name, None), or for a column of a star (None, name, column).
+Entry = tuple[exp.Expression | None, str, RelationColumn | None]
+
+
+@dataclass(frozen=True, slots=True)
+class JoinCondition:
+    """The condition of one join. `scope` resolves the names in `on`; `optional` is the side that may be all NULL."""
+
+    scope: Scope
+    on: exp.Expression | None
+    using: Sequence[tuple[RelationColumn, RelationColumn]]
+    optional: Sequence[Relation]
+
+
+@dataclass(slots=True)
+class ResolvedNames:
+    """The results of name resolution, keyed by the id() of the syntax node."""
+
+    #: The column that a column reference resolves to.
+    columns: dict[int, RelationColumn] = field(default_factory=dict)
+    #: A SELECT's items with stars expanded.
+    entries: dict[int, list[Entry]] = field(default_factory=dict)
+    #: The names that are visible in a SELECT.
+    scopes: dict[int, Scope] = field(default_factory=dict)
+    #: The column pairs that USING or NATURAL equates.
+    merged: dict[int, list[tuple[RelationColumn, RelationColumn]]] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Cte:
+    """A CTE under the `names` of its columns."""
+
+    key: CteKey
+    query: BoundQuery
+    names: Sequence[str]
+    #: While a recursive CTE is being defined, its current row.
+    row: CurrentRow | None = None
+    readers: list[str] = field(default_factory=list)
+    #: Returns another row form, which a further reader can merge, or None if the readers must share one.
+    bind_again: Callable[[], Query | None] | None = None
+
+
+@dataclass(slots=True, eq=False)
+class Scope:
+    """The names that are visible in one SELECT."""
+
+    #: The scope of the enclosing query.
+    parent: Scope | None = None
+    database: str = ""
+    relations: list[Relation] = field(default_factory=list)
+    #: The columns that ``*`` expands to.
+    star: list[RelationColumn] = field(default_factory=list)
+    #: The common columns of USING and NATURAL joins, by name.
+    merged: dict[str, RelationColumn] = field(default_factory=dict)
+    ctes: dict[str, Cte] = field(default_factory=dict)
+    #: The clause being bound, as MySQL names it in error messages.
+    clause: str = "field list"
+    #: The bound select items, by alias.
+    aliases: dict[str, BoundExpr] = field(default_factory=dict)
+    #: The select items with stars expanded.
+    entries: Sequence[Entry] = ()
+    #: The select items so far, by name.
+    items: dict[str, exp.Expression] = field(default_factory=dict)
+    #: Select aliases take precedence over columns.
+    alias_first: bool = False
+    group: Grouping | None = None
+    #: Above zero while the arguments of an aggregate are bound.
+    aggregate_depth: int = 0
+    aggregates_allowed: bool = False
+    #: The position of the current item, for error messages.
+    item_number: int = 0
+    windows: dict[str, exp.Window] = field(default_factory=dict)
+    #: Columns of enclosing queries are not visible from here.
+    barrier: bool = False
+    #: The first MATCH in WHERE, by which the rows are sorted unless the query says otherwise.
+    relevance: BoundExpr | None = None
+    joins: list[JoinCondition] = field(default_factory=list)
+    #: If set, collects the columns that `find` returns.
+    found: set[RelationColumn] | None = None
+    #: The parts of the SELECT's row form that its clauses have produced so far.
+    block: Block = field(default_factory=Block)
+    sources: Join | Source | None = None
+    aggregates: list[Aggregate] = field(default_factory=list)
+    window_calls: list[WindowCall] = field(default_factory=list)
+    window_terms: tuple[OrderTerm, ...] = ()
+
+    def find_cte(self, name: str) -> Cte | None:
+        scope: Scope | None = self
+        while scope is not None:
+            cte = scope.ctes.get(name.lower())
+            if cte is not None:
+                return cte
+            scope = scope.parent
+        return None
+
+    def add(self, relation: Relation) -> None:
+        """Add a relation. Raises 1066 for a duplicate alias, 1116 for too many tables (DuckDB plans them slowly)."""
+        for other in self.relations:
+            if other.alias.lower() == relation.alias.lower() and other.database == relation.database:
+                raise mysql_error(1066, relation.alias)
+        if len(self.relations) == MAX_TABLES:
+            raise mysql_error(1116, MAX_TABLES)
+        self.relations.append(relation)
+
+    def find(self, name: str, table: str, database: str) -> RelationColumn | None:
+        """Look up a column in this scope only, not in its parents. Raises 1052 if it is ambiguous."""
+        column = self._find(name, table, database)
+        if self.found is not None and column is not None:
+            self.found.add(column)
+        return column
+
+    def _find(self, name: str, table: str, database: str) -> RelationColumn | None:
+        lowered = name.lower()
+        if not table:
+            merged = self.merged.get(lowered)
+            if merged is not None:
+                if sum(column.name.lower() == lowered for column in self.star) > 1:  # also in a table outside USING
+                    raise mysql_error(1052, name, self.clause)
+                return merged
+        matches = []
+        for relation in self.relations:
+            if table and relation.alias.lower() != table.lower():
+                continue
+            if database and relation.database != database:
+                continue
+            if table and relation.alias != table and self._has_exact_alias(table, name):
+                continue
+            column = relation.find(name)
+            if column is not None:
+                matches.append(column)
+        if len(matches) > 1 and not table and not self.aggregate_depth and self.clause in _SEE_SELECT_LIST:
+            return self._choose_column(name, matches)
+        if len(matches) > 1:
+            raise mysql_error(1052, f"{table}.{name}" if table else name, self.clause)
+        return matches[0] if matches else None
+
+    def _has_exact_alias(self, table: str, name: str) -> bool:
+        """Return True if a visible table that is spelled exactly like `table` has the column `name`.
+
+        Aliases are case-sensitive in MySQL. Here another spelling is accepted too, but must not hide the exact one.
+        """
+        if any(one.alias == table and one.find(name) for one in self.relations):
+            return True
+        return self.parent is not None and not self.barrier and self.parent._has_exact_alias(table, name)
+
+    def _choose_column(self, name: str, matches: list[RelationColumn]) -> RelationColumn | None:
+        """Resolve a name in GROUP BY or HAVING that several tables have. Return None if it is a select alias."""
+        chosen = [column for column in matches if self.group is not None and self.group.has(column)]
+        if not chosen and self.alias_first and name.lower() in self.aliases:
+            return None
+        if not chosen:
+            selected = [
+                self.find(item.name, item.table, item.db) if isinstance(item, exp.Column) and item.table else column
+                for item, _, column in self.entries
+            ]
+            chosen = [column for column in matches if any(column is other for other in selected)]
+        if len(chosen) != 1:
+            raise mysql_error(1052, name, self.clause)
+        return chosen[0]
+
+
+def record_column_read(plan_ctx: PlanContext, relation: Relation | None, *names: str, clause: str = "") -> None:
+    """Record that `clause` reads these columns of `relation`, for the check of column-level privileges."""
+    if relation is not None and relation.column_privilege is not None:
+        actor, privilege = relation.column_privilege
+        if clause != "field list":
+            privilege = ("SELECT", *privilege[1:])
+        plan_ctx.needs.add_columns(privilege, names, actor)
+
+
+def display_name(node: exp.Column) -> str:
+    parts: list[Any] = [node.args.get("db"), node.args.get("table"), node.this]
+    return ".".join(p.name for p in parts if p is not None)

@@ -1,0 +1,213 @@
+"""Binds the query that finds the target rows of a DML statement or a locking read."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.clauses.cte import bind_with
+from aurora_mysql.sql.bind.clauses.from_clause import FromClause
+from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit, bind_order, make_order_terms
+from aurora_mysql.sql.bind.clauses.row_order import find_input_order
+from aurora_mysql.sql.bind.clauses.stateful_select import follows_index
+from aurora_mysql.sql.bind.columns import bind_stored_column
+from aurora_mysql.sql.bind.expressions import ExpressionBinder
+from aurora_mysql.sql.bind.output import bind_item, describe_item
+from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
+from aurora_mysql.sql.bind.statement import StatementBinder
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, OutputColumn, SortKey, Ties, list_tables
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.relations import Relation
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.plan.searches import Search
+from aurora_mysql.sql.type_rules import types
+
+
+class Target(NamedTuple):
+    """A target table. Its columns at `positions` are the items of each row from `start` on."""
+
+    table: Table
+    alias: str
+    start: int
+    positions: Sequence[int]
+
+
+class TargetRows(NamedTuple):
+    """A query whose rows begin with columns of the `targets` as they are stored, so with TIMESTAMPs in UTC.
+
+    A target without a match in an outer join is all NULL. The query `is_ordered` by ORDER BY or by the searched index.
+    """
+
+    queries: StatementBinder
+    query: BoundSelect
+    targets: list[Target]
+    is_ordered: bool
+
+
+def _list_all_columns(table: Table) -> Sequence[int]:
+    return range(len(table.columns))
+
+
+def bind_target_rows(
+    source: exp.Expression,
+    where: exp.Expression | None,
+    order: exp.Expression | None,
+    limit: exp.Expression | None,
+    extra_items: Sequence[exp.Expression],
+    plan_ctx: PlanContext,
+    *,
+    joins: Sequence[exp.Join] = (),
+    targets: Sequence[str] | None = None,
+    with_: exp.Expression | None = None,
+    list_columns: Callable[[Table], Sequence[int]] = _list_all_columns,
+    state: StatefulStatement | None = None,
+) -> TargetRows:
+    """Bind a query for the matching rows of `source` (an exp.Table with its joins, or an exp.From) and `joins`.
+
+    `targets` are table names or aliases, or None for all base tables. Their columns are followed by `extra_items` as
+    clients see them, and then by the inputs of a stateful write. `where` is a condition or an exp.Where, `order` an
+    exp.Order and `limit` an exp.Limit. Only the privileges for reading are recorded.
+
+    Raises:
+        MySQLError: 1109 for a target that is not in FROM, 1288 for one that is not a base table; or as for SELECT.
+    """
+    where = where if where is None or isinstance(where, exp.Where) else exp.Where(this=where)
+    queries = StatementBinder(exp.Select(where=where), plan_ctx)
+    parent, ctes = (None, ()) if with_ is None else bind_with(queries, with_, None)
+    binder, scope = queries.binder, Scope(parent=parent, database=plan_ctx.database)
+    sources = FromClause(queries, scope).bind(source.this if isinstance(source, exp.From) else source, list(joins))
+    found, items = _select_targets(scope.relations, targets, list_columns)
+    scope.clause = "field list"
+    items += [binder.bind(item, scope) for item in extra_items]
+    columns = [describe_item("", e, merged=plan_ctx.stores_values) for e in items]
+    values = tuple(map(bind_item, items, columns))
+    if binder.context.has_assignment:
+        raise refuse_form()
+    for e, column in () if state is None else _bind_stateful(binder, state, scope):
+        items.append(e)
+        columns.append(column)
+    scope.clause = "where clause"
+    conditions = [] if where is None else [binder.bind_condition(where.this, scope)]
+    scope.clause = "order clause"
+    keys = [] if order is None else bind_order(binder, order, scope)
+    tests, terms = tuple(test for _, test in conditions), make_order_terms(keys)
+    reads = Select(sources=scope.sources, where=tests, items=values, order=terms, limit=bind_count(limit))
+    query = BoundSelect(columns, reads, reads=reads, items=items, sources=sources, ctes=ctes, order=keys)
+    query.where, query.limit = [e for e, _ in conditions], bind_limit(queries.context, limit)
+    if binder.context.has_assignment:
+        raise refuse_form()
+    if state is not None:
+        limited = replace(reads, limit=bind_count(state.limits.get("limit")))
+        state.follows_index = follows_index(queries.planner, scope, limited)
+    binder.state = state  # only DuckDB computes the inputs
+    return _order_rows(queries, query, found, has_values=bool(extra_items or state))
+
+
+def select_keys(
+    queries: StatementBinder, select: BoundSelect, targets: Sequence[str] | None, *, applies_order: bool
+) -> TargetRows:
+    """Return the query for the keys of the rows that `select` reads. `targets` are as for `bind_target_rows`.
+
+    With `applies_order`, it has the order of `select` and ends at its LIMIT. Rows that OFFSET skips are included.
+    """
+    relations = [table.relation for table in list_tables(select.sources)]
+    found, items = _select_targets(relations, targets, attrgetter("key_positions"))
+    keys = [SortKey(key.value, key.descends) for key in select.order] if applies_order else []
+    reads = Select(
+        sources=select.reads.sources,
+        where=select.reads.where,
+        items=tuple(map(get_row_form, items)),
+        order=make_order_terms(keys),
+        limit=select.limit if applies_order else None,
+    )
+    if reads.limit is not None and select.offset is not None:
+        total = tree.Call(types.INT, (reads.limit, select.offset), opcode={"arithmetic": {"add": "signed"}})
+        reads = replace(reads, limit=total)
+    columns = [describe_item("", e) for e in items]
+    query = BoundSelect(columns, reads, reads=reads, items=items, sources=select.sources, ctes=select.ctes, order=keys)
+    query.where, query.limit = select.where, reads.limit
+    return _order_rows(queries, query, found, has_values=False)
+
+
+def _select_targets(
+    relations: Sequence[Relation], names: Sequence[str] | None, list_columns: Callable[[Table], Sequence[int]]
+) -> tuple[list[Target], list[BoundExpr]]:
+    targets, items = list[Target](), list[BoundExpr]()
+    for relation in relations if names is None else [_find_target(relations, name) for name in names]:
+        if relation.table is not None:
+            positions = list_columns(relation.table)
+            targets.append(Target(relation.table, relation.alias, len(items), positions))
+            items += [bind_stored_column(relation.columns[at]) for at in positions]
+    return targets, items
+
+
+def _order_rows(queries: StatementBinder, query: BoundSelect, targets: list[Target], *, has_values: bool) -> TargetRows:
+    """Complete the order of `query` with the order of its access plan, if that can matter."""
+    relations = [table.relation for table in list_tables(query.sources)]
+    is_join = len(relations) > 1
+    is_ordered = bool(query.order) or (query.limit is not None and not is_join)
+    if not is_ordered and len(relations) == len(targets) == 1:
+        # InnoDB changes and locks the rows in the order of the index that finds them.
+        search = next(queries.planner.plan(query.reads).loops.list_reads())[1].search
+        is_ordered = (
+            search is not None and len(search.scans) == 1 and not (search.index.is_primary or search.is_one_row)
+        )
+    # A row that a join finds several times gets the new values of its first match.
+    if is_ordered or query.limit is not None or (has_values and is_join):
+        input_order = find_input_order(queries, relations, query.reads)
+        query.row_form = query.reads = replace(query.reads, input_order=input_order)
+        query.ties, query.keeps_order = Ties.READ_ORDER, True
+    return TargetRows(queries, query, targets, is_ordered)
+
+
+def find_first_table(
+    source: exp.Expression,
+    joins: Sequence[exp.Join],
+    where: exp.Expression | None,
+    with_: exp.Expression | None,
+    plan_ctx: PlanContext,
+) -> tuple[str, Search] | None:
+    """Return the alias and the search of the table that a join reads first, if it is a table that is read once."""
+    parts = {"from_": exp.From(this=source), "joins": list(joins), "where": where, "with_": with_}
+    select = plan_ctx.track_temporary(exp.Select(expressions=[exp.true()], **parts))
+    queries = StatementBinder(select, plan_ctx)
+    bound = queries.query(select, None).row_form
+    assert isinstance(bound, Select)
+    (first, loop), *others = queries.planner.plan(bound).loops.list_reads()
+    if loop.search is None or not isinstance(first, tree.TableSource):
+        return None
+    is_read_again = any(isinstance(one, tree.TableSource) and one.table is first.table for one, _ in others)
+    return None if is_read_again else (first.alias, loop.search)
+
+
+def _bind_stateful(
+    binder: ExpressionBinder, state: StatefulStatement, scope: Scope
+) -> list[tuple[BoundExpr, OutputColumn]]:
+    """Set `state.select` to the bound conditions and values of a write, and return their inputs."""
+    binder.state, state.scope = state, scope
+    bound = [binder.bind(node, scope) for node in state.values]
+    values = tuple(bind_item(e, describe_item("", e, merged=True)) for e in bound)
+    scope.clause = "where clause"
+    conditions = tuple(binder.bind_condition(node, scope)[1] for node in state.conditions)
+    state.select = Select(where=conditions, items=values)
+    state.add_inputs([*conditions, *values], is_grouped=False)
+    binder.state, binder.context.has_assignment = None, False
+    return state.inputs.items
+
+
+def _find_target(relations: Sequence[Relation], name: str) -> Relation:
+    for relation in relations:
+        if relation.alias.lower() == name.lower():
+            if relation.table is None:
+                raise mysql_error(1288, name, "UPDATE")
+            return relation
+    raise mysql_error(1109, name, "MULTI DELETE")

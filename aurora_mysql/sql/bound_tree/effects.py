@@ -1,0 +1,63 @@
+"""What a statement needs from the event loop besides stored rows: system tables, and calls that may wait."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Protocol
+
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.result import Value
+
+#: Returns the name of a database or table for one execution, given its parameters.
+NameSource = Callable[[SessionContext, Sequence[Value]], Value]
+
+
+@dataclass(slots=True)
+class SystemTableUse:
+    """A system table whose rows come from Python. It is registered as the Arrow table `name` at run time."""
+
+    name: str
+    relation: Any
+    #: The names that the query requires, by the field of `ObjectFilter`.
+    names: dict[str, NameSource] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class SessionCall:
+    """A function call that may block, such as GET_LOCK(), and therefore runs before the query.
+
+    `run(engine, ctx, arguments)` is awaited and its result is stored in the session's `call_results` under `number`.
+    """
+
+    number: int
+    run: Callable[[Engine, SessionContext, list[Any]], Awaitable[Any]]
+    arguments: Sequence[BoundExpr]
+
+    def read_result(self, ctx: SessionContext, _: object) -> Any:
+        return ctx.call_results.get(self.number)
+
+
+class RowCall(Protocol):
+    """A call site that the event loop evaluates while a query runs: a stored function, or one such as GET_LOCK()."""
+
+    @property
+    def per_row(self) -> bool:
+        """True if the call is evaluated for every row, even for arguments seen before."""
+        ...
+
+    async def evaluate(
+        self,
+        arguments: Sequence[Value],
+        services: InstanceServices,
+        ctx: SessionContext,
+        tx: Transaction,
+        busy: Sequence[tuple[str, str]],
+        /,
+    ) -> Value:
+        """Run the function, which may not write the tables `busy`."""
+        ...

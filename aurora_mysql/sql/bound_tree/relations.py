@@ -1,0 +1,103 @@
+"""The relations of a FROM clause and their columns, to which the binder resolves names."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from aurora_mysql.catalog.model import Column, Table
+from aurora_mysql.sql.bound_tree.tree import Source
+from aurora_mysql.sql.context.required_privileges import Privilege, SecurityContext
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.result import ResultColumn
+from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
+
+#: Takes positions of a query's output columns, and those of the columns known not to be NULL. Returns the positions
+#: that the former determine (see `functional_dependencies`).
+DeterminedOutputs = Callable[[frozenset[int], frozenset[int]], frozenset[int]]
+
+
+def unbounded_chars() -> int:
+    return UNBOUNDED_CHARS
+
+
+@dataclass(slots=True, eq=False)
+class RelationColumn:
+    """A column of a relation."""
+
+    name: str
+    type: SqlType
+    column: Column | None = None
+    invisible: bool = False
+    relation: Relation | None = None
+    #: For a view's column, its metadata as clients see it.
+    result_column: ResultColumn | None = None
+    #: Returns the maximum length of the values in characters.
+    max_chars: Callable[[], int] = unbounded_chars
+    #: Its position in the relation.
+    position: int = 0
+    #: The table column that it selects unchanged, if MySQL merges its view or derived table.
+    merged_from: tuple[Column, Table] | None = None
+    #: The position of the hidden column that has the text of its branch (see `BranchScale`), if there is one.
+    text_position: int | None = None
+
+    def find_stored(self) -> tuple[Column, Table] | None:
+        """Return the stored column and its table, also through a view or derived table that MySQL merges."""
+        if self.relation is not None and self.relation.table is not None and self.column is not None:
+            return self.column, self.relation.table
+        return self.merged_from
+
+    @property
+    def identifies_row(self) -> bool:
+        """True for a column of the table's key, and for every column if there is none."""
+        table = None if self.relation is None else self.relation.table
+        return table is None or not table.key_columns or self.name in table.key_columns
+
+    def is_padded(self, settings: SessionSettings) -> bool:
+        declared = self.type.declared
+        return declared is not None and declared.name == "char" and SqlMode.PAD_CHAR_TO_FULL_LENGTH in settings.sql_mode
+
+    def is_converted_from_utc(self, settings: SessionSettings) -> bool:
+        return self.column is not None and self.type.is_timestamp and settings.zone_name != "UTC"
+
+
+@dataclass(slots=True, eq=False)
+class Relation:
+    """A table, view, derived table or CTE under its alias in one FROM clause."""
+
+    alias: str
+    database: str
+    columns: list[RelationColumn]
+    table: Table | None = None
+    #: The security context and the privilege to check for each column read. None if no check is needed.
+    column_privilege: tuple[SecurityContext, Privilege] | None = None
+    #: The relation is on the nullable side of an outer join.
+    nullable: bool = False
+    #: The relation has exactly one row.
+    is_single_row: bool = False
+    #: MySQL would fill a temporary table from its SELECT instead of merging it into the outer query.
+    materialized: bool = False
+    #: The order of its rows follows from values that its query computes.
+    has_sort_keys: bool = False
+    determined_outputs: DeterminedOutputs | None = None
+    #: The columns of earlier tables that a LATERAL table reads.
+    lateral_inputs: frozenset[RelationColumn] = frozenset()
+    #: The relation in the row form.
+    source: Source = field(kw_only=True)
+
+    def __post_init__(self) -> None:
+        for position, column in enumerate(self.columns):
+            column.relation, column.position = self, position
+
+    def break_cycles(self) -> None:
+        """Break the reference cycles between the relation and its columns."""
+        self.columns = []
+        self.determined_outputs = None
+
+    def find(self, name: str) -> RelationColumn | None:
+        lowered = name.lower()
+        for column in self.columns:
+            if column.name.lower() == lowered:
+                return column
+        return None

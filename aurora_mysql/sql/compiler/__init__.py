@@ -1,0 +1,1 @@
+"""Takes a query through the stages: binding, planning, and lowering for the row executor and for DuckDB."""

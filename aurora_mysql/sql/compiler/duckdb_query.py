@@ -1,0 +1,53 @@
+"""A query's DuckDB SQL, and the bound query that a plan keeps until it first needs that SQL."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from aurora_mysql.engine.rows.case_stats import SingleCase
+from aurora_mysql.sql.bound_tree.queries import BoundQuery
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.names import OptionalSort
+from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
+from aurora_mysql.sql.lower.duckdb.rules import make_lowering
+from aurora_mysql.sql.plan.joins import AccessPlanner
+
+
+@dataclass(slots=True)
+class DuckDBQuery:
+    """SQL with the parameters $1..$n, whose values come from `sources`."""
+
+    sql: str
+    sources: list[ParamSource]
+    #: The query fails before its first row if a summed number needs more than 64 bits.
+    narrowed: bool
+    #: The columns assumed to have letters of one case, which each execution must check again (see `case_stats`).
+    assumed: frozenset[SingleCase]
+    optional_sort: OptionalSort | None
+    #: If the query is `narrowed` or has `assumed` columns, the same query without these assumptions.
+    exact: DuckDBQuery | None = None
+
+
+@dataclass(slots=True)
+class DeferredQuery:
+    """A bound query with all that its lowering needs. Any session that shares the plan may lower it."""
+
+    query: BoundQuery
+    planner: AccessPlanner
+    settings: SessionSettings
+    services: InstanceServices
+    has_set_operation: bool
+    #: An estimate for the plan cache, because measuring the tree would take about as long as lowering it.
+    size_bytes: int
+
+    def lower(self, *, optimistic: bool) -> DuckDBQuery:
+        """Write the SQL. If it is `optimistic`, it may rely on the letter case statistics as they are now."""
+        builder = Builder(self.settings, self.services, optimistic)
+        written = make_lowering(builder, self.planner).lower_query(self.query)
+        exact = self.lower(optimistic=False) if builder.narrowed or builder.assumed else None
+        if exact is not None and builder.narrowed and self.has_set_operation:
+            return exact  # the first branch may give rows before the second one fails
+        sql, sources = builder.finish(written.sql)
+        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), written.optional_sort, exact)

@@ -1,0 +1,190 @@
+"""Takes a query from its syntax tree to the forms that the two executors run.
+
+1. `bind` resolves names and derives types. It raises the statement's errors, and records what the plan depends on.
+2. `plan` chooses the indexes and the join order of each block, when a stage first asks for them.
+3. `lower.rows` compiles the row program, if the row executor can run the query.
+4. `lower.duckdb` writes the SQL. A short query with a row program defers this, and usually never needs it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bind.stateful import StatefulStatement
+from aurora_mysql.sql.bind.statement import StatementBinder
+from aurora_mysql.sql.bind.target_rows import TargetRows
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundSelect, OutputColumn
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.compiler.compiled_query import CompiledCall, CompiledQuery, TargetQuery
+from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.lower.rows.locks import LockPlan
+from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
+from aurora_mysql.sql.lower.rows.queries import compile_query
+from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.plan.locks import Lock, LockRules
+from aurora_mysql.sql.result import Value
+
+#: A cached plan must not keep longer literals of its first execution alive.
+MAX_KEPT_CHARS = 256
+#: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
+_MAX_DEFERRED_BYTES = 200_000
+#: The approximate sizes of the parts of a bound tree, with their row forms and access plans.
+_QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES = 2_000, 3_000, 400, 700
+
+
+class BoundStatement(NamedTuple):
+    """A statement's query, with the binder that has collected its tables and calls."""
+
+    queries: StatementBinder
+    query: BoundQuery
+
+
+def bind_statement(
+    ast: exp.Expression,
+    plan_ctx: PlanContext,
+    *,
+    names: ResolvedNames | None = None,
+    state: StatefulStatement | None = None,
+    takes_locks: bool = False,
+    runs_calls_first: bool = False,
+) -> BoundStatement:
+    """Bind a query. `names` receives the results of name resolution.
+
+    With `state`, the result is the ordinary query of a stateful statement.
+
+    Raises:
+        MySQLError: the error that MySQL reports for the query, or 1235 if it is unsupported.
+    """
+    queries = StatementBinder(ast, plan_ctx)
+    queries.top, queries.binder.state = unwrap(ast), state
+    queries.context.found_names, queries.context.runs_calls_first = names, runs_calls_first
+    queries.planner.uses_inverted_indexes = not takes_locks
+    query = queries.query(ast, None)
+    plan_ctx.spelling = plan_ctx.spelling or queries.column_names.make_spelling()
+    if plan_ctx.bound_queries is not None:
+        plan_ctx.bound_queries.append((query.row_form, queries.planner))
+    return BoundStatement(queries, query)
+
+
+def describe_query(
+    ast: exp.Expression, plan_ctx: PlanContext, *, names: ResolvedNames | None = None
+) -> list[OutputColumn]:
+    """Return a query's output columns. Raises as :func:`bind_statement` does."""
+    return bind_statement(ast, plan_ctx, names=names).query.columns
+
+
+def compile_select(ast: exp.Expression, plan_ctx: PlanContext, *, optimistic: bool = False) -> CompiledQuery:
+    """Bind a query and compile it for DuckDB alone. Raises as :func:`bind_statement` does."""
+    return compile_statement(bind_statement(ast, plan_ctx), optimistic=optimistic, for_rows=False)
+
+
+def compile_statement(
+    statement: BoundStatement, *, optimistic: bool = False, for_rows: bool = True, locks: LockRules | None = None
+) -> CompiledQuery:
+    """Compile a query that takes `locks`. `for_rows` asks for a row program as well as the SQL.
+
+    With `optimistic`, the caller must check the assumptions of the SQL when it runs it (see `DuckDBQuery`).
+    """
+    compiled = _compile(*statement, optimistic=optimistic, for_rows=for_rows, locks=locks)
+    compiled.columns = list(map(define_result_column, statement.query.columns))
+    return compiled
+
+
+def compile_target_rows(rows: TargetRows, *, for_rows: bool = True, locks: LockRules | None = None) -> TargetQuery:
+    """Compile the query for the rows that a statement writes or locks, as :func:`compile_statement` does."""
+    queries, query, targets, is_ordered = rows
+    if (bound_queries := queries.context.plan_ctx.bound_queries) is not None:
+        bound_queries.append((query.row_form, queries.planner))
+    compiled = _compile(queries, query, optimistic=False, for_rows=for_rows, locks=locks)
+    extra_start = sum(len(target.positions) for target in targets)
+    return TargetQuery(
+        **vars(compiled), targets=targets, extra_start=extra_start, width=len(query.columns), ordered=is_ordered
+    )
+
+
+def _compile(
+    queries: StatementBinder, query: BoundQuery, *, optimistic: bool, for_rows: bool, locks: LockRules | None
+) -> CompiledQuery:
+    context, plan_ctx, lock_plan = queries.context, queries.context.plan_ctx, None
+    assigned = None if locks is None else locks.assign(query.row_form, context.table_sources)
+    program = _try_lower_to_rows(queries, query, assigned) if for_rows else None
+    if assigned is not None:
+        lock_plan = LockPlan(query.row_form, assigned, len(plan_ctx.params), context.settings.tzinfo, program)
+    # A retry with the exact SQL would repeat these effects.
+    optimistic = optimistic and not (any(context.sleeps) or context.calls or context.stored_calls)
+    return CompiledQuery(
+        duckdb=_lower_or_defer(queries, query, program, optimistic=optimistic),
+        optimistic=optimistic,
+        program=program if lock_plan is None else None,
+        locks=lock_plan,
+        tables=context.tables,
+        relations=context.relations,
+        cacheable=context.cacheable,
+        sleep_s=sum(context.sleeps),
+        calls=[CompiledCall(one.number, one.run, _compile_arguments(queries, one.arguments)) for one in context.calls],
+        stored_calls=context.stored_calls,
+        recursive=context.recursive,
+        irregular=plan_ctx.engine.irregular_values.for_tables(context.tables),
+    )
+
+
+def _compile_arguments(queries: StatementBinder, arguments: Sequence[BoundExpr]) -> CompiledQuery | None:
+    """Return the query for the arguments of a call that precedes the statement, if the call has any."""
+    if not arguments:
+        return None
+    row = Select(items=tuple(map(get_row_form, arguments)))
+    query = BoundSelect([OutputColumn("", e.type) for e in arguments], row, reads=row, items=arguments)
+    is_plain = all(e.type.kind in ("string", "int", "uint", "null") for e in arguments)
+    program = _try_lower_to_rows(queries, query, None) if is_plain else None
+    return CompiledQuery(duckdb=_lower_or_defer(queries, query, program, optimistic=False), program=program)
+
+
+def _try_lower_to_rows(
+    queries: StatementBinder, query: BoundQuery, locks: Mapping[TableSource, Lock] | None
+) -> RowProgram | None:
+    context, plan_ctx = queries.context, queries.context.plan_ctx
+    has_calls = context.stored_calls or context.sleeps or (context.calls and not context.runs_calls_first)
+    has_state = context.has_assignment or queries.binder.state
+    if has_calls or has_state or not plan_ctx.uses_row_store or plan_ctx.single_use:
+        return None
+    try:
+        return compile_query(
+            query.row_form, queries.planner, len(plan_ctx.params), context.settings.tzinfo, locks=locks
+        )
+    except NeedsDuckDB:
+        return None
+
+
+def _lower_or_defer(
+    queries: StatementBinder, query: BoundQuery, program: RowProgram | None, *, optimistic: bool
+) -> DeferredQuery | DuckDBQuery:
+    """Return the query for DuckDB, or defer it if `program` runs first and the bound tree is small enough to keep."""
+    context, plan_ctx = queries.context, queries.context.plan_ctx
+    size_bytes = _estimate_bytes(queries, query)
+    deferred = DeferredQuery(
+        query, queries.planner, context.settings, plan_ctx.services, context.has_set_operation, size_bytes
+    )
+    if program is not None and size_bytes <= _MAX_DEFERRED_BYTES and not any(map(_is_long, plan_ctx.params)):
+        return deferred
+    return deferred.lower(optimistic=optimistic)
+
+
+def _is_long(literal: Value) -> bool:
+    """Return True for a long string, and for the tuple that stands for a long list."""
+    return isinstance(literal, tuple) or (isinstance(literal, str | bytes) and len(literal) > MAX_KEPT_CHARS)
+
+
+def _estimate_bytes(queries: StatementBinder, query: BoundQuery) -> int:
+    context = queries.context
+    tables = [*(source.table for source in context.table_sources), *(use.relation for use in context.relations)]
+    table_bytes = sum(_TABLE_BYTES + _COLUMN_BYTES * len(table.columns) for table in tables)
+    node_bytes = _NODE_BYTES * (context.node_count + max(queries.output_count, len(query.columns)))
+    return _QUERY_BYTES + table_bytes + node_bytes + len(context.plan_ctx.sql_text)

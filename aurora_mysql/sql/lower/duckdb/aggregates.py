@@ -1,0 +1,202 @@
+"""Writes the DuckDB SQL of aggregates."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.catalog.collations.keys import sorts_by_code_point
+from aurora_mysql.catalog.values.wide_decimal import SCALE
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat
+from aurora_mysql.sql.lower.duckdb import duckdb_forms, wide_decimals, zero_dates
+from aurora_mysql.sql.lower.duckdb.bits import lower_bit_aggregate
+from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.coercibility import strip_inherited_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import (
+    collated_sql,
+    group_key,
+    needs_group_key,
+    sort_key,
+    string_sort_key,
+)
+from aurora_mysql.sql.lower.duckdb.expression import (
+    WARN,
+    TypedSql,
+    as_blob,
+    as_double,
+    as_json,
+    as_number,
+    as_string,
+    evaluate_once,
+    round_to_display_scale,
+    text_literal,
+    with_sql,
+)
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, write_order_by
+from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
+from aurora_mysql.sql.type_rules.types import SqlType
+
+#: The sum of numbers with this many digits fits 128 bits for any number of rows.
+_SUMMABLE_DIGITS = 20
+#: The same for a sum that is scaled to more decimals.
+_SCALABLE_DIGITS = 26
+_DUCKDB_NAMES = {"std": "stddev_pop", "stddev": "stddev_pop", "variance": "var_pop"}
+
+
+@lowers(BoundAggregate, GroupConcat, shares_operands=False)
+def _lower_aggregate(lowering: Lowering, node: BoundAggregate) -> str | TypedSql:
+    block = lowering.names.blocks[node.block]
+    block.has_aggregate = True
+    block.aggregate_depth += 1
+    items = lowering.lower_args(node)
+    block.aggregate_depth -= 1
+    if node.has_only_outer_columns:
+        row = block.local_row = block.local_row or lowering.builder.alias("l")
+        items = [
+            e if e.is_literal else TypedSql(f"CASE WHEN {row}.present THEN {e.sql} END", e.type, collated=e.collated)
+            for e in items
+        ]
+    if isinstance(node, GroupConcat):
+        return _write_group_concat(node, items, block)
+    sql = write_aggregate(lowering, node, items, "")
+    if node.operation in ("min", "max") and items[0].collated:
+        return with_sql(node, sql, collated=True)
+    return sql
+
+
+@lowers("any_value")
+def _lower_any_value(lowering: Lowering, node: BoundExpr) -> TypedSql:
+    """Lower ANY_VALUE where it doesn't choose among the rows of a group."""
+    (e,) = lowering.lower_args(node)
+    return with_sql(node, e.sql, collated=e.collated)
+
+
+def write_aggregate(lowering: Lowering, node: BoundAggregate | BoundWindow, items: list[TypedSql], over: str) -> str:
+    """Return the SQL of an aggregate of `items`. `over` is a window clause or ''."""
+    if not items:
+        return f"count(*){over}"
+    name, e, distinct = node.operation, items[0], "DISTINCT " if node.is_distinct else ""
+    match name:
+        case "any_value":
+            return f"first({e.sql})"
+        case "count" if distinct:
+            keys = ", ".join(group_key(round_to_display_scale(item)) for item in items)
+            if len(items) > 1:
+                keys = f"CASE WHEN {' AND '.join(f'{item.sql} IS NOT NULL' for item in items)} THEN ROW({keys}) END"
+            return f"count(DISTINCT {keys}){over}"
+        case "count":
+            return f"count({'CAST(NULL AS BIGINT)' if e.type.kind == 'null' else e.sql}){over}"
+        case "min" | "max":
+            return _write_extreme(name, e) + over
+        case "sum" | "avg":
+            return _write_sum_or_average(lowering.builder, node, as_number(e), distinct, over)
+        case "bit_and" | "bit_or" | "bit_xor":
+            return lower_bit_aggregate(name, e, over)
+        case "st_collect":
+            order = "" if over or distinct else lowering.names.blocks[node.block].write_read_order()
+            return f"my_geometry_collect(list({distinct}{as_blob(e)}{order}){over})"
+        case "json_arrayagg":
+            order = "" if over else lowering.names.blocks[node.block].write_read_order()
+            return f"('[' || string_agg(COALESCE({as_json(e)}, 'null'), ', '{order}){over} || ']')"
+        case "json_objectagg":
+            return _write_json_object(as_string(e), as_json(items[1]), over)
+    return f"{_DUCKDB_NAMES.get(name, name)}({as_double(e)}){over}"
+
+
+def _write_extreme(name: str, e: TypedSql) -> str:
+    t = e.type
+    if t.kind == "null":
+        return "max(CAST(NULL AS VARCHAR))"
+    if t.kind == "bool":
+        return f"{name}({as_number(e).sql})"
+    if t.zero == 2:
+        return f"arg_{name}({e.sql}, {zero_dates.sort_key(e.sql, t.kind)})"
+    if t.kind == "json":
+        return f"arg_{name}({e.sql}, {sort_key(e)})"
+    if t.kind == "string" and not sorts_by_code_point(t.collation or CONNECTION_COLLATION):
+        return f"arg_{name}({e.sql}, {string_sort_key(e)})"
+    return f"{name}({e.sql})"
+
+
+def _write_sum_or_average(builder: Builder, node: BoundExpr, n: TypedSql, distinct: str, over: str) -> str:
+    t, is_sum = node.type, node.operation == "sum"
+    if t.kind == "double":
+        return f"{node.operation}({distinct}{n.sql}){over}"
+    value = wide_decimals.as_wide(n) if t.kind == "wide" else n.sql if over and not is_sum else builder.sum_argument(n)
+    total, count = (f"{function}({distinct}{value}){over}" for function in ("sum", "count"))
+    if t.kind == "wide":
+        divisor = f"CAST(CAST({count} AS VARCHAR) || '{'0' * SCALE}' AS BIGNUM)"
+        return total if is_sum else f"my_wide_quotient({total}, {divisor}, {t.scale})"
+    return f"CAST({total if is_sum else _divide_exactly(total, count, n.type, t)} AS {types.duckdb_type(t)})"
+
+
+def _divide_exactly(total: str, count: str, summand: SqlType, t: SqlType) -> str:
+    """Return the average of exact numbers, with the decimals of the type `t`."""
+    digits, scale = types.decimal_digits(summand)
+    is_rounded = t.display_scale is None
+    if is_rounded or digits + scale > _SUMMABLE_DIGITS or digits + 2 * t.scale > types.MAX_DIGITS:
+        return f"my_decimal_quotient(CAST({total} AS VARCHAR), CAST({count} AS VARCHAR), {t.scale}, {is_rounded})"
+    # Divide 128-bit integers in units of the last digit, and truncate.
+    scaled = f"{total} * CAST({10**scale} AS DECIMAL({scale + 1},0))" if scale else total
+    units, factor = f"CAST({scaled} AS HUGEINT)", f"CAST({10 ** (t.scale - scale)} AS HUGEINT)"
+    last = f"(({units} * {factor}) // {count})"  # The sum of no rows is NULL.
+    if digits + t.scale > _SCALABLE_DIGITS:
+        last = f"(({units} // {count}) * {factor} + (({units} % {count}) * {factor}) // {count})"
+    if not t.scale:  # div_precision_increment is 0
+        return last
+    unit = f"CAST('0.{'0' * (t.scale - 1)}1' AS DECIMAL({t.scale},{t.scale}))"
+    return f"CAST({last} AS DECIMAL({types.MAX_DIGITS - t.scale},0)) * {unit}"
+
+
+def _write_json_object(key: str, value: str, over: str) -> str:
+    member = f"{evaluate_once(key, duckdb_forms.json_quote)} || ': ' || COALESCE({value}, 'null')"
+    object_sql = f"my_json_objectagg(list({key}){over}, list({member}){over})"
+    # Check the size first, because DuckDB holds the GIL while it passes the members to the UDF.
+    size = f"CAST(sum(strlen({member})){over} AS BIGINT)"
+    return f"CASE WHEN count(*){over} > 0 THEN {guard_packet_size('json_objectagg', size, size, object_sql)} END"
+
+
+def _write_group_concat(node: GroupConcat, args: list[TypedSql], block: BlockSql) -> TypedSql:
+    separator = node.separator.decode(errors="replace") if isinstance(node.separator, bytes) else node.separator
+    # MySQL puts the values in a temporary table, so they lose the scale of their branch, as a copy does.
+    items = [replace(e) if e.branch_text else e for e in args[: node.width]]
+    value = as_string(items[0]) if len(items) == 1 else f"({' || '.join(map(as_string, items))})"
+    ordered = zip(args[node.width :], node.order, strict=True)
+    keys = [SortTerm(sort_key(e), item.descends) for e, item in ordered if e.type.kind != "null"]
+    is_plain = len(items) == 1 and not (items[0].type.kind == "string" and needs_group_key(items[0]))
+    if not node.is_distinct:
+        order = write_order_by([*keys, *block.list_read_order()])
+        sql = f"string_agg({value}, {text_literal(separator)}{order})"
+    elif is_plain and not keys and items[0].type.kind != "null":
+        sql = _join_sorted_distinct(items[0], separator)
+    else:
+        # DuckDB can order a DISTINCT aggregate only by its own argument, so a UDF keeps the first of equal rows.
+        own_keys = [SortTerm(sort_key(i)) for i in items if i.type.kind != "null" and not i.is_literal]
+        lists = (
+            f"list({one}{block.write_read_order()}) FILTER (WHERE {value} IS NOT NULL)"
+            for one in (value, combine_as_bytes(own_keys), combine_as_bytes([*keys, *own_keys]))
+        )
+        sql = f"my_join_distinct_rows({', '.join(lists)}, {text_literal(separator)})"
+    return strip_inherited_collation(with_sql(node, _truncate(sql, node.max_bytes)), items)
+
+
+def _join_sorted_distinct(e: TypedSql, separator: str) -> str:
+    """Join the distinct values of `e` in ascending order, as MySQL does and applications have come to expect."""
+    value = e.sql if e.collated else collated_sql(e)
+    item = TypedSql("item_", e.type)
+    order = sort_key(item)
+    if e.type.kind == "string" and order == string_sort_key(item):
+        order = f"create_sort_key({order}, 'ASC NULLS LAST')"  # A struct doesn't keep a collation.
+    pairs = f"list_transform(list(DISTINCT {value}), lambda item_: {{key: {order}, text: {as_string(item)}}})"
+    texts = f"list_transform(list_sort({pairs}), lambda pair_: pair_.text)"
+    return f"list_aggregate({texts}, 'string_agg', {text_literal(separator)})"
+
+
+def _truncate(sql: str, max_bytes: int) -> str:
+    cut = f"my_group_cut(left(all_, {max_bytes + 1}), {max_bytes}, {WARN})"
+    text = f"CASE WHEN strlen(all_) > {max_bytes} THEN {cut} ELSE all_ END"
+    return f"list_transform([{sql}], lambda all_: {text})[1]"

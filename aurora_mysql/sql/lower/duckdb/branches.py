@@ -1,0 +1,85 @@
+"""Lowers CASE, IF, IFNULL and COALESCE.
+
+A DuckDB column has one scale, so a node with a `BranchScale` has further forms that choose among its branches' texts.
+Arithmetic and most functions use the number, and so give the scale of the whole expression, as in MySQL.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundCase
+from aurora_mysql.sql.lower.duckdb.arithmetic import narrow_branches
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.coercibility import search_operand, strip_inherited_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
+from aurora_mysql.sql.lower.duckdb.expression import (
+    BranchText,
+    TypedSql,
+    as_boolean,
+    as_number,
+    as_stored_string,
+    as_string,
+    with_sql,
+)
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.operators import compare
+from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
+from aurora_mysql.sql.type_rules.comparisons import prepare_case
+from aurora_mysql.sql.type_rules.types import SqlType
+
+
+def convert_branches(items: Sequence[TypedSql], t: SqlType) -> list[str]:
+    """Convert the values among which an expression chooses to their common type `t`."""
+    if t.kind == "null":
+        return ["NULL" for _ in items]
+    if t.kind == "float" and any(e.type.kind == "int" for e in items):
+        return [f"CAST({as_number(e).sql} AS FLOAT)" for e in items]
+    if t.kind != "string" or not t.collation or is_implicit_collation(t.collation):
+        return [cast_to(e, t) for e in items]
+    # In DuckDB, an expression over a collated column inherits its collation.
+    return [
+        strip_collation(cast_to(e, t))
+        if e.collated or (e.type.collation and is_ci(e.type.collation))
+        else cast_to(e, t)
+        for e in items
+    ]
+
+
+def lower_choice(node: BoundExpr, branches: Sequence[TypedSql], choose: Callable[[list[str]], str]) -> TypedSql:
+    """Return the SQL of `node` and of its texts. `choose` writes the SQL that picks one of the branches."""
+    e = with_sql(node, choose(convert_branches(branches, node.type)))
+    if node.branch_scale is not None:
+        numbers = [one if one.type.kind in ("decimal", "wide", "null") else as_number(one) for one in branches]
+        shown = choose(list(map(as_string, numbers))) if node.branch_scale.is_shown else ""
+        e.branch_text = BranchText(shown, choose(list(map(as_stored_string, numbers))))
+    return e
+
+
+@lowers("coalesce", "ifnull")
+def _lower_coalesce(lowering: Lowering, node: BoundExpr) -> str | TypedSql:
+    args = lowering.lower_args(node)
+    e = lower_choice(node, args, lambda sqls: f"COALESCE({', '.join(sqls)})")
+    return "NULL" if node.type.kind == "null" else strip_inherited_collation(e, args)
+
+
+@lowers(BoundCase)
+def _lower_case(lowering: Lowering, node: BoundCase) -> TypedSql:
+    tested = map(lowering.lower, node.conditions)
+    if node.has_subject:
+        subject = lowering.lower(node.args[0])
+        pairs = (prepare_case(subject, e, search_operand) for e in tested)
+        conditions = [compare(lowering.builder, "=", *pair, is_listed=True).sql for pair in pairs]
+    else:
+        # Unlike other conditions, these convert a JSON value to a number.
+        conditions = [as_boolean(as_number(e) if e.type.kind == "json" else e) for e in tested]
+
+    def choose(sqls: list[str]) -> str:
+        body = " ".join(f"WHEN {test} THEN {result}" for test, result in zip(conditions, sqls, strict=False))
+        return f"CASE {body} ELSE {sqls[-1]} END"
+
+    results = list(map(lowering.lower, node.results))
+    e, narrow = lower_choice(node, results, choose), narrow_branches(results, node.type)
+    e.narrow_sql = choose(narrow) if narrow else ""
+    return e

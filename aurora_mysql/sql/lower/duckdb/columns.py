@@ -1,0 +1,107 @@
+"""Writes the SQL that reads the columns of tables, and that converts values to the columns of a result."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.comparison_keys import collated_sql, strip_collation
+from aurora_mysql.sql.lower.duckdb.expression import (
+    BranchText,
+    TypedSql,
+    as_number,
+    round_to_display_scale,
+    text_literal,
+)
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.names import QuerySql
+from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
+from aurora_mysql.sql.type_rules.types import SqlType
+
+#: String types of at most 64 KB.
+_SHORT_STRING_TYPES = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))
+
+
+def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
+    """Return the value of a column as the session sees it."""
+    (sql, collated, key_sql, one_case), declared = lowering.names.columns[column], column.type.declared
+    e = TypedSql(sql, column.type, collated, key_sql, name=column.name, origin=column, one_case=one_case)
+    if collated and not is_implicit_collation(e.type.collation):
+        e.sql, e.collated = strip_collation(sql), False
+    if e.type.textual and (declared is None or declared.name not in _SHORT_STRING_TYPES):
+        lowering.builder.long_strings.add(sql)
+    if declared is not None and column.is_padded(lowering.settings):
+        e.sql = f"rpad({e.sql}, {declared.length or 1}, ' ')"
+    if column.is_converted_from_utc(lowering.settings):
+        e.sql, e.utc_sql = f"my_convert_tz({sql}, 'UTC', {text_literal(lowering.settings.zone_name)})", sql
+    return e
+
+
+@lowers("column", shares_operands=False)
+def _lower_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
+    e = read_column(lowering, node.origin)
+    if node.branch_scale is not None:
+        text = f"{lowering.names.relations[node.origin.relation].alias}.c{node.origin.text_position + 1}"
+        e.branch_text = BranchText(text, text)
+    return e
+
+
+@lowers("stored_column", shares_operands=False)
+def _lower_stored_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
+    return TypedSql(lowering.names.columns[node.origin].sql, node.type)
+
+
+def convert_item(e: TypedSql, t: SqlType) -> TypedSql:
+    """Convert a select item to the type `t` of its output column."""
+    if e.type.kind == "bool":
+        return as_number(e)
+    return round_to_display_scale(e) if t.display_scale is None else e
+
+
+def describe_common_columns(columns: Sequence[OutputColumn]) -> list[TypedSql]:
+    """Return the columns of a set operation, which carry the DuckDB collations that it compares them in."""
+    return [
+        TypedSql(f"c{number}", c.type, collated=c.type.kind == "string" and is_ci(c.type.collation))
+        for number, c in enumerate(columns, 1)
+    ]
+
+
+def cast_columns(
+    query: QuerySql, columns: Sequence[OutputColumn], targets: Sequence[OutputColumn], alias: str, *more_items: str
+) -> QuerySql:
+    """Cast the `columns` of `query`, a branch of a set operation or recursive CTE, to the types of `targets`."""
+    items, results, is_unchanged = [], describe_common_columns(targets), not more_items
+    for e, column, target, result in zip(query.read_columns(alias), columns, targets, results, strict=True):
+        sql = _cast_column(e, target)
+        if column.needs_padding(target):
+            sql = f"({sql} || repeat(from_hex('00'), {target.padded_bytes} - octet_length({sql})))"
+        is_collated = e.collated and sql == e.sql
+        if result.collated != is_collated:
+            sql = strip_collation(sql) if is_collated else collated_sql(TypedSql(sql, target.type))
+        is_unchanged = is_unchanged and sql == e.sql
+        items.append(f"{sql} AS {result.sql}")
+    if is_unchanged:
+        return QuerySql(query.sql, results, query.has_level, query.row)
+    if query.has_level:
+        items.append(f"{alias}.lvl AS lvl")
+    return QuerySql(
+        f"SELECT {', '.join([*items, *more_items])} FROM ({query.sql}) AS {alias}", results, query.has_level
+    )
+
+
+def _cast_column(e: TypedSql, target: OutputColumn) -> str:
+    kind = e.type.kind
+    if kind == target.type.kind and kind not in ("decimal", "null", "wide"):
+        return e.sql
+    if kind == "decimal" and e.type.without_declaration() == target.type.without_declaration():
+        return e.sql
+    if target.type.kind == "null":
+        return "CAST(NULL AS VARCHAR)"
+    if target.numeric_width and kind == "double" and not e.type.scale:
+        return f"my_short_dstr({e.sql})"
+    if target.float_chars and kind == "float":
+        return f"my_fitted_dstr(CAST({e.sql} AS DOUBLE), {target.float_chars})"
+    return cast_to(e, target.type)

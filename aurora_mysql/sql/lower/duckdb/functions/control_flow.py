@@ -1,0 +1,71 @@
+"""Lowers the functions that choose one of their arguments."""
+
+from __future__ import annotations
+
+import re
+
+from aurora_mysql.sql.lower.duckdb.branches import convert_branches
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
+from aurora_mysql.sql.lower.duckdb.operators import compare
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
+from aurora_mysql.sql.type_rules.types import SqlType
+
+
+@lowers_call("name_const")
+def _lower_name_const(call: SqlCall) -> str | TypedSql:
+    value = call.args[1]
+    return value.sql if value.is_literal else value  # Only the call's own node tells whether the literal is pinned.
+
+
+@lowers_call("nullif")
+def _lower_nullif(call: SqlCall) -> str:
+    value, other = call.args
+    return f"CASE WHEN {compare(call.builder, '=', value, other).sql} THEN NULL ELSE {value.sql} END"
+
+
+@lowers_call("greatest", "least")
+def _lower_extreme(call: SqlCall) -> str:
+    """Lower GREATEST or LEAST, which unlike DuckDB's are NULL if any argument is."""
+    name, args = call.name, call.args
+    if any(arg.type.kind == "null" for arg in args):
+        return "NULL" if call.node.type.kind == "null" else f"CAST(NULL AS {types.duckdb_type(call.node.type)})"
+    (t,) = call.node.keywords
+    values = ", ".join([as_number(arg).sql for arg in args] if t.kind == "bool" else convert_branches(args, t))
+    unless_null = f"CASE WHEN {' OR '.join(f'{arg.sql} IS NULL' for arg in args)} THEN NULL ELSE"
+    if t.kind != "string":
+        return f"{unless_null} {name}({values}) END"
+    # DuckDB's functions ignore collations.
+    as_strings = f"my_{name}('{t.collation or CONNECTION_COLLATION}', {values})"
+    return f"{unless_null} {_extreme_date_sql(name, args, as_strings)} END" if call.node.is_date_string else as_strings
+
+
+def _extreme_date_sql(name: str, args: list[TypedSql], as_strings: str) -> str:
+    """Compare dates with values that may be dates, and format the result.
+
+    A value that is not a date sorts before every date. If such a value wins, the arguments are compared `as_strings`.
+    """
+    dates = [arg.type for arg in args if arg.type.kind in ("date", "datetime")]
+    t = next((t for t in dates if t.kind == "datetime"), dates[0])
+    invalid = "CAST('-infinity' AS TIMESTAMP)"
+    datetimes = [
+        as_datetime(arg)
+        if arg.type.temporal
+        else f"COALESCE({as_datetime(TypedSql(as_string(arg), types.STRING))}, {invalid})"
+        for arg in args
+    ]
+    extreme = f"{name}({', '.join(datetimes)})"
+    zero = max(arg.type.zero if arg.type.temporal else 1 for arg in args)
+    if t.kind == "date":
+        result = as_string(TypedSql(f"CAST({extreme} AS DATE)", SqlType("date", zero=zero)))
+    else:
+        result = as_string(TypedSql(extreme, SqlType("datetime", scale=max(map(_fraction_digits, args)), zero=zero)))
+    return result if name == "greatest" else f"CASE WHEN {extreme} = {invalid} THEN {as_strings} ELSE {result} END"
+
+
+def _fraction_digits(arg: TypedSql) -> int:
+    """Return the fractional seconds precision of a value that is read as a datetime."""
+    if arg.type.kind == "string" and arg.is_literal and re.fullmatch(r"[\d :TZ+-]+(\.\d*)?", str(arg.constant)):
+        return min(len(str(arg.constant).partition(".")[2]), 6)
+    return 6 if arg.type.textual or arg.type.kind in ("double", "float") else min(arg.type.decimals, 6)

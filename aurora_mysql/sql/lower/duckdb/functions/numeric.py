@@ -1,0 +1,133 @@
+"""Lowers the mathematical functions."""
+
+from __future__ import annotations
+
+import random
+from typing import Any
+
+from aurora_mysql.sql.lower.duckdb import duckdb_forms
+from aurora_mysql.sql.lower.duckdb.arithmetic import divide
+from aurora_mysql.sql.lower.duckdb.expression import (
+    WARN,
+    TypedSql,
+    as_double,
+    as_integer,
+    as_number,
+    as_string,
+    evaluate_once,
+)
+from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
+from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
+from aurora_mysql.sql.type_rules import types
+
+
+@lowers_call("degrees")
+def _lower_degrees(call: SqlCall) -> str:
+    return evaluate_once(
+        as_double(call.args[0]), lambda x: f"CASE WHEN abs({x}) > 1e306 THEN my_degrees({x}) ELSE degrees({x}) END"
+    )
+
+
+@lowers_call("exp")
+def _lower_exp(call: SqlCall) -> str:
+    return evaluate_once(as_double(call.args[0]), lambda x: f"CASE WHEN {x} > 709 THEN my_exp({x}) ELSE exp({x}) END")
+
+
+@lowers_call("atan")
+def _lower_atan(call: SqlCall) -> str:
+    return f"{'atan' if len(call.args) == 1 else 'atan2'}({', '.join(map(as_double, call.args))})"
+
+
+@lowers_call("pow")
+def _lower_pow(call: SqlCall) -> str:
+    x, y = call.coerce()
+    fallback = f"my_pow({x}, {y})"
+    if not duckdb_forms.may_repeat(x, y):
+        return fallback
+    return f"CASE WHEN isfinite(pow({x}, {y})) THEN pow({x}, {y}) ELSE {fallback} END"
+
+
+def _logarithm(arg: TypedSql, name: str = "ln") -> TypedSql:
+    x = as_double(arg)
+    return TypedSql(f"CASE WHEN {x} > 0 THEN {name}({x}) ELSE my_no_log({WARN}, {x}) END", types.DOUBLE)
+
+
+lowers_call("ln", "log2", "log10")(lambda call: _logarithm(call.args[0], call.name))
+
+
+@lowers_call("log")
+def _lower_log(call: SqlCall) -> str | TypedSql:
+    *base, natural = map(_logarithm, call.args)
+    return divide(call.builder, natural, base[0], call.node.type) if base else natural
+
+
+@lowers_call("abs")
+def _lower_abs(call: SqlCall) -> str:
+    n = as_number(call.args[0])
+    if n.type.kind == "wide":
+        return f"CASE WHEN {n.sql} < CAST('0' AS BIGNUM) THEN -{n.sql} ELSE {n.sql} END"
+    return n.sql if n.type.kind == "uint" else f"abs({n.sql})"
+
+
+@lowers_call("ceiling", "floor")
+def _lower_to_integer(call: SqlCall) -> str:
+    n, name = as_number(call.args[0]), "floor" if call.name == "floor" else "ceil"
+    if n.type.kind == "wide":
+        return f"my_wide_round({n.sql}, 0, '{name}')"
+    if n.type.kind == "decimal":
+        return f"CAST({name}({n.sql}) AS {types.duckdb_type(call.node.type)})"
+    return n.sql if n.type.integral else f"{name}({n.sql})"
+
+
+@lowers_call("round", "truncate")
+def _lower_rounding(call: SqlCall) -> str:
+    args, t, (places,), half = call.args, call.node.type, call.node.keywords, call.name == "round"
+    n, places_sql = as_number(args[0]), as_integer(args[1]) if len(args) > 1 else "0"
+    if t.kind == "wide":
+        return f"my_wide_round({as_wide(n)}, {places_sql if places is None else places}, '{call.name}')"
+    if t.kind == "double":
+        if len(args) == 1:
+            return f"round_even({n.sql}, 0)"
+        fallback = f"my_round_double({n.sql}, {places_sql}, {half})"
+        return fallback if places is None else duckdb_forms.round_double(n.sql, places, half=half, slow=fallback)
+    if t.integral:
+        if places == 0:
+            return n.sql
+        rounded = f"my_round_integer(CAST({n.sql} AS HUGEINT), {places_sql}, {half})"
+        rounded = "NULL" if args[1].type.kind == "null" else rounded
+    elif places is None:
+        rounded = f"my_round_decimal({as_string(n)}, {places_sql}, {n.type.scale}, {half})"
+    else:
+        rounded = _round_decimal_sql(n, places, half=half)
+    return f"CAST({rounded} AS {types.duckdb_type(t)})"
+
+
+def _round_decimal_sql(n: TypedSql, places: int, *, half: bool) -> str:
+    """Return SQL that is exact after a cast to the result type, which rounds half away from zero."""
+    if -places >= types.MAX_DIGITS + half:
+        return f"sign({n.sql}) * 0"
+    if half:
+        return f"round({n.sql}, {places})" if places < 0 else n.sql
+    if places >= n.type.scale:
+        return n.sql
+    power = 10 ** abs(places)
+    if places < 0:
+        return f"(CAST(trunc({n.sql}) AS HUGEINT) // {power}) * {power}"
+    return f"{n.sql} - ({n.sql} % CAST({1 / power:.{places}f} AS DECIMAL({places + 1},{places})))"
+
+
+@lowers_call("rand")
+def _lower_rand(call: SqlCall) -> str:
+    if call.builder.row_identity is not None:
+        # DuckDB can't sort a window by a volatile expression, so hash the row instead.
+        seed = as_integer(call.args[0]) if call.args else call.builder.param(_random_seed)
+        return f"(hash({', '.join([*call.builder.row_identity, seed])}) / 18446744073709551616)"
+    if not call.args:
+        return "random()"
+    literal = call.args[0].constant
+    seed = as_integer(call.args[0]) if isinstance(literal, str | bytes | None) else f"CAST({int(literal)} AS BIGINT)"
+    return f"my_rand_seed({seed}, {'0' if literal is None else 'row_number() OVER () - 1'})"
+
+
+def _random_seed(_: Any, __: Any) -> int:
+    return random.getrandbits(62)

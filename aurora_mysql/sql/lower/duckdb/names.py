@@ -1,0 +1,73 @@
+"""The SQL of lowered queries, and the names under which expressions read their tables and columns."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.rows.case_stats import SingleCase
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.queries import CteKey
+from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
+from aurora_mysql.sql.plan.joins import AccessPlanner
+
+
+class OptionalSort(NamedTuple):
+    """The final clause of a join without ORDER BY and LIMIT, and the tables that the join reads completely."""
+
+    clause: str
+    scanned: tuple[Table, ...]
+
+
+@dataclass(slots=True)
+class QuerySql:
+    """A DuckDB query without a trailing semicolon. The SQL of its nth column is the name ``cn``."""
+
+    sql: str
+    columns: list[TypedSql]
+    #: The query has an extra column ``lvl``, the recursion depth.
+    has_level: bool = False
+    #: Set if the query is just a single row of these expressions.
+    row: Sequence[str] | None = None
+    #: The terms over its output that restore the order of its rows (see `export_order`).
+    order: Sequence[SortTerm] = ()
+    optional_sort: OptionalSort | None = None
+
+    def read_columns(self, alias: str) -> list[TypedSql]:
+        """Return the columns as those of the table `alias`."""
+        return [TypedSql(f"{alias}.{e.sql}", e.type, collated=e.collated) for e in self.columns]
+
+
+class RelationSql(NamedTuple):
+    """The alias of a table in FROM. `order` and `has_level` are those of its `QuerySql`."""
+
+    alias: str
+    order: Sequence[SortTerm] = ()
+    has_level: bool = False
+
+
+class ColumnSql(NamedTuple):
+    """The qualified reference to a column as it is stored. `TypedSql` describes the other fields."""
+
+    sql: str
+    collated: bool = False
+    key_sql: str = ""
+    one_case: SingleCase | None = None
+
+
+@dataclass(slots=True)
+class QueryNames:
+    """What the lowering has written so far for the parts of one statement's queries."""
+
+    #: Gives the order in which each block reads its rows. The row program must come from the same plans.
+    planner: AccessPlanner
+    relations: dict[Relation, RelationSql] = field(default_factory=dict)
+    columns: dict[RelationColumn, ColumnSql] = field(default_factory=dict)
+    #: The SQL of a CTE is what FROM reads.
+    ctes: dict[CteKey, QuerySql] = field(default_factory=dict)
+    blocks: dict[tree.Block, BlockSql] = field(default_factory=dict)

@@ -1,0 +1,1 @@
+"""Writes the DuckDB SQL of bound queries."""

@@ -1,0 +1,63 @@
+"""Writes the WITH clause of a query, and chooses the rule for the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from aurora_mysql.sql.bound_tree.queries import (
+    BoundQuery,
+    BoundRecursion,
+    BoundSelect,
+    BoundSetOperation,
+    BoundValues,
+    ConvertedQuery,
+    DerivedUnion,
+    FilledQuery,
+    SortedQuery,
+)
+from aurora_mysql.sql.lower.duckdb.columns import cast_columns
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.names import QuerySql
+from aurora_mysql.sql.lower.duckdb.queries import set_operations
+from aurora_mysql.sql.lower.duckdb.queries.order import lower_sorted_query
+from aurora_mysql.sql.lower.duckdb.queries.recursion import lower_recursion
+from aurora_mysql.sql.lower.duckdb.queries.select import lower_select
+
+
+def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
+    definitions = []
+    for key, cte in query.ctes:
+        name = lowering.builder.alias("cte")
+        if isinstance(cte, BoundRecursion):
+            recursion, rows = lower_recursion(lowering, key, cte)
+            definitions.append(recursion)
+        else:
+            rows = lowering.lower_query(cte)
+        definitions.append(f"{name} AS ({rows.sql})")
+        columns = [TypedSql(e.sql, e.type, e.collated) for e in rows.columns]
+        lowering.names.ctes[key] = QuerySql(name, columns, order=rows.order)
+    result = _RULES[type(query)](lowering, query)
+    if definitions:
+        keyword = "WITH RECURSIVE" if any(isinstance(cte, BoundRecursion) for _, cte in query.ctes) else "WITH"
+        result.sql, result.row = f"{keyword} {', '.join(definitions)} {result.sql}", None
+    return result
+
+
+def _lower_filled(lowering: Lowering, query: FilledQuery) -> QuerySql:
+    # DISTINCT and set operations rely on the DuckDB collations of their columns, which Arrow doesn't carry.
+    columns = [TypedSql(f"c{number}", column.type) for number, column in enumerate(query.columns, 1)]
+    rows = QuerySql(f"SELECT * FROM {query.use.name}", columns)
+    return cast_columns(rows, query.columns, query.columns, lowering.builder.alias("u"))
+
+
+_RULES: dict[type[BoundQuery], Callable[[Lowering, Any], QuerySql]] = {
+    BoundSelect: lower_select,
+    SortedQuery: lower_sorted_query,
+    FilledQuery: _lower_filled,
+    ConvertedQuery: lambda lowering, query: set_operations.lower_branch(lowering, query.query, query.columns),
+    BoundValues: set_operations.lower_values,
+    BoundSetOperation: set_operations.lower_set_operation,
+    DerivedUnion: set_operations.lower_derived_union,
+}

@@ -1,0 +1,129 @@
+"""Writes the terms of ORDER BY, the terms that break its ties as the access plan does, and LIMIT."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.queries import (
+    BoundQuery,
+    BoundSelect,
+    SortedQuery,
+    SortKey,
+    StoredTable,
+    Ties,
+    list_tables,
+)
+from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.columns import read_column
+from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.names import OptionalSort, QuerySql, RelationSql
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
+from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
+from aurora_mysql.sql.lower.duckdb.queries.tables import name_columns
+from aurora_mysql.sql.plan.joins import BlockPlan
+from aurora_mysql.sql.type_rules.literals import limit_value
+
+#: DuckDB refuses a larger LIMIT.
+_MAX_LIMIT = 2**62 - 1
+
+
+def lower_sort_key(lowering: Lowering, key: SortKey) -> SortTerm:
+    sql = sort_key(e := lowering.lower(key.value))
+    return SortTerm(key.position + 1 if key.position is not None and sql == e.sql else sql, key.descends)
+
+
+def lower_order(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:
+    """Return the terms of ORDER BY, or of the implied order."""
+    if select.has_implied_order and select.group is not None:
+        return _sort_totals(block) if select.group.rollup else []
+    if select.has_implied_order and block.window_order:
+        return list(block.window_order)
+    return [lower_sort_key(lowering, key) for key in select.order]
+
+
+def list_read_order(lowering: Lowering, select: BoundSelect) -> list[SortTerm]:
+    """Return the terms that sort the rows of FROM as the access plan reads them."""
+    tables, terms = {table.relation.source: table for table in list_tables(select.sources)}, []
+    for source, position, descends in lowering.names.planner.plan(select.reads).list_natural_order():
+        if (table := tables.get(source)) is None:
+            break
+        relation = lowering.names.relations[table.relation]
+        if position != tree.ROW_NUMBER:
+            terms.append(SortTerm(sort_key(read_column(lowering, table.columns[position])), descends))
+        elif relation.order or table.relation.is_single_row:
+            terms += [term.qualify(relation.alias) for term in relation.order]
+        else:
+            break  # DuckDB keeps the order of a table without sort keys only if nothing else is sorted.
+    return terms
+
+
+def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:
+    """Return the terms that follow those of ORDER BY."""
+    if select.ties is Ties.NONE:
+        return []
+    if select.ties is Ties.TOTALS:
+        return _sort_totals(block)
+    if select.ties is Ties.GROUP_KEYS:
+        return [SortTerm(sort_key(lowering.lower(e))) for e in select.group_values]
+    terms, table = list_read_order(lowering, select), select.sources
+    if select.group is None:
+        return terms
+    order = lowering.names.planner.plan(select.reads).list_natural_order()
+    is_plain_key = isinstance(table, StoredTable) and all(table.columns[at].type.integral for _, at, _ in order)
+    return order_by_first_row(terms, is_plain_key=is_plain_key)
+
+
+def _sort_totals(block: BlockSql) -> list[SortTerm]:
+    assert block.group is not None
+    return [SortTerm(part) for key in block.group.keys for part in (f"GROUPING({key})", key)]
+
+
+def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:
+    """Return further select items for a derived table, and the `terms` rewritten over its output.
+
+    MySQL reads a materialized table in the order in which it was filled, and ORMs rely on that for JSON_ARRAYAGG and
+    GROUP_CONCAT. DuckDB loses the order in joins and correlated subqueries. So an ordered inner query also selects its
+    sort keys, as hidden columns, and the outer query sorts by them again.
+    """
+    items, exported = [], []
+    for number, (key, descends) in enumerate(terms, 1):
+        if isinstance(key, str):
+            items.append(f"{key} AS sort_key{number}")
+        exported.append(SortTerm(f"sort_key{number}" if isinstance(key, str) else f"c{key}", descends))
+    return items, exported
+
+
+def find_optional_sort(plan: BlockPlan, clause: str) -> OptionalSort | None:
+    searches = [loop.search for _, loop in plan.loops.list_reads()]
+    scanned = tuple(search.table for search in searches if search is not None and not search.is_restricted)
+    return OptionalSort(clause, scanned) if scanned and len(searches) > 1 else None
+
+
+def write_count(builder: Builder, count: tree.Expr) -> str:
+    """Return the number of a LIMIT or OFFSET clause."""
+    if isinstance(count, tree.Constant):
+        return str(count.value)
+    if isinstance(count, tree.Parameter):
+        return f"CAST({builder.param(ConvertedParam(count.index, limit_value))} AS BIGINT)"
+    first, second = (write_count(builder, operand) for operand in count.operands)
+    return f"CAST(least(CAST({first} AS HUGEINT) + {second}, {_MAX_LIMIT}) AS BIGINT)"
+
+
+def write_limit(builder: Builder, query: BoundQuery) -> str:
+    counts = {"LIMIT": query.limit, "OFFSET": query.offset}
+    return "".join(f" {keyword} {write_count(builder, count)}" for keyword, count in counts.items() if count)
+
+
+def lower_sorted_query(lowering: Lowering, query: SortedQuery) -> QuerySql:
+    inner, alias = lowering.lower_query(query.table.query), lowering.builder.alias("u")
+    name_columns(lowering.names, query.table, inner, RelationSql(alias))
+    terms, rows, selected = [lower_sort_key(lowering, key) for key in query.order], inner.sql, "*"
+    if terms and query.keeps_order and not inner.has_level:
+        rows, selected = f"SELECT *, row_number() OVER () AS nth FROM ({rows})", "* EXCLUDE (nth)"
+        terms.append(SortTerm(f"{alias}.nth"))
+    sort_keys, exported = export_order(terms if query.is_derived else ())
+    sql = f"SELECT {', '.join([selected, *sort_keys])} FROM ({rows}) AS {alias}{write_order_by(terms)}"
+    return QuerySql(sql + write_limit(lowering.builder, query), inner.columns, order=exported)

@@ -1,0 +1,52 @@
+"""Writes the SQL of a recursive CTE."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundRecursion, CteKey, OutputColumn
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key
+from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.names import QuerySql
+from aurora_mysql.sql.lower.duckdb.queries.order import write_count, write_limit
+from aurora_mysql.sql.lower.duckdb.queries.set_operations import lower_branch, write_union_all
+from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS
+
+
+def lower_recursion(lowering: Lowering, key: CteKey, query: BoundRecursion) -> tuple[str, QuerySql]:
+    """Return the definition of the recursion, and the query that applies UNION's collations and LIMIT to its rows."""
+    builder, seed = lowering.builder, lower_branch(lowering, query.seed, query.columns)
+    name, start, columns = builder.alias("cte"), seed.sql, seed.columns
+    if not query.is_distinct:
+        start = f"SELECT *, CAST(1 AS BIGINT) AS lvl FROM ({start}) AS {builder.alias('u')}"
+    needs_keys = query.ends_distinct and any(e.collated or needs_group_key(e) for e in columns)
+    keys, previous_rows, rows = ", ".join(map(group_key, columns)) if needs_keys else "", name, name
+    if query.limit is not None:
+        # The recursion ends when DuckDB's `recurring` table, which has the rows of all iterations so far, has enough.
+        total = " + ".join(f"CAST({write_count(builder, n)} AS HUGEINT)" for n in (query.limit, query.offset) if n)
+        count = f"count(DISTINCT ROW({keys}))" if keys else "count(*)"
+        previous_rows = f"(SELECT * FROM {name} WHERE (SELECT {count} FROM recurring.{name}) < {total})"
+    lowering.names.ctes[key] = QuerySql(previous_rows, columns, has_level=not query.is_distinct)
+    steps = [_lower_step(lowering, step, query.columns) for step in query.steps]
+    tail = steps[0].sql if len(steps) == 1 else write_union_all(steps)
+    if keys:
+        # DuckDB's recursion compares strings by their bytes. A test against all earlier rows in every iteration would
+        # take quadratic time, so the first of equal rows is chosen at the end.
+        is_first = f"row_number() OVER (PARTITION BY {keys} ORDER BY nth) = 1"
+        rows = f"(SELECT *, row_number() OVER () AS nth FROM {name}) QUALIFY {is_first} ORDER BY nth"
+    result = QuerySql(f"SELECT {', '.join(e.sql for e in columns)} FROM {rows}{write_limit(builder, query)}", columns)
+    return f"{name} AS (({start}) {'UNION' if query.is_distinct else 'UNION ALL'} ({tail}))", result
+
+
+def _lower_step(lowering: Lowering, step: BoundQuery, columns: Sequence[OutputColumn]) -> QuerySql:
+    """Limit the strings of `step` to the lengths of the non-recursive part: 1406 in strict mode, else truncation."""
+    query, items, is_strict = lower_branch(lowering, step, columns), [], lowering.settings.strict
+    for e, column in zip(query.columns, columns, strict=True):
+        if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
+            longer = error_expression(mysql_error(1406, column.name, 1)) if is_strict else f"left({e.sql}, {max_chars})"
+            items.append(f"CASE WHEN length({e.sql}) > {max_chars} THEN {longer} ELSE {e.sql} END AS {e.sql}")
+    if items:
+        query.sql = f"SELECT * REPLACE ({', '.join(items)}) FROM ({query.sql}) AS {lowering.builder.alias('u')}"
+    return query

@@ -1,0 +1,241 @@
+"""Writes the SQL of one SELECT.
+
+For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORDER BY <primary key>``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from aurora_mysql.sql.bound_tree.analysis import has_subquery, is_random
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.groups import BoundWindow
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery, ListCase, ListIn, MixedIn
+from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
+from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
+from aurora_mysql.sql.lower.duckdb.columns import convert_item
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
+from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.names import ColumnSql, QueryNames, QuerySql
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
+from aurora_mysql.sql.lower.duckdb.queries.order import (
+    export_order,
+    find_optional_sort,
+    list_read_order,
+    list_ties,
+    lower_order,
+    lower_sort_key,
+    write_count,
+    write_limit,
+)
+from aurora_mysql.sql.lower.duckdb.queries.tables import lower_sources
+from aurora_mysql.sql.lower.duckdb.window_rewrite import try_window_rewrite
+
+#: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
+_MAX_SORTED_COLUMNS = 1_000
+
+
+def lower_select(lowering: Lowering, select: BoundSelect) -> QuerySql:
+    block = BlockSql(partial(list_read_order, lowering, select), partial(_list_row_keys, lowering.names, select))
+    lowering.names.blocks[select.reads.block] = block
+    try:
+        writer = _SelectWriter(lowering, select, block)
+        return writer.write_distinct() if select.is_distinct else writer.write_all()
+    finally:
+        del lowering.names.blocks[select.reads.block]  # its callbacks would form a reference cycle
+
+
+def _list_row_keys(names: QueryNames, select: BoundSelect) -> list[str]:
+    return [names.columns[c].sql for table in list_tables(select.sources) for c in table.columns if c.identifies_row]
+
+
+def _may_reorder_rows(e: BoundExpr) -> bool:
+    """Return True for a node that DuckDB computes with a window or a subquery."""
+    return isinstance(e, BoundSubquery | BoundWindow | ListIn | ListCase | MixedIn | BoundMatch)
+
+
+class _SelectWriter:
+    """Lowers the clauses up to HAVING when it is created, then writes the query in the form that its order needs."""
+
+    def __init__(self, lowering: Lowering, select: BoundSelect, block: BlockSql) -> None:
+        self._lowering, self._select, self._block = lowering, select, block
+        self._from, self._where = self._lower_rows()
+        self._group_by = "" if select.group is None else lower_group_by(lowering, select.reads.block, select.group)
+        self._values = list(map(lowering.lower, select.items))
+        self._items, self._columns = self._convert_items()
+        if select.group is not None and not self._block.has_aggregate:
+            self._group_by = self._group_by or " GROUP BY ()"
+        self._having = list(map(lowering.lower_condition, select.having))
+        self._level = self._list_level_items()
+        #: The sort keys that a DISTINCT query must select besides its items.
+        self._hidden: list[SortTerm] = []
+
+    def _lower_rows(self) -> tuple[str, list[str]]:
+        lowering, select = self._lowering, self._select
+        sources = lower_sources(lowering, select.sources)
+        rewritten = try_window_rewrite(lowering, select, sources) if lowering.builder.optimistic else None
+        conditions = [] if rewritten else list(map(lowering.lower_condition, select.where))
+        if select.outer_row:
+            # DuckDB runs a subquery once, unless it refers to the outer row.
+            conditions.append(f"hash({', '.join(lowering.lower(e).sql for e in select.outer_row)}) IS NOT NULL")
+        return rewritten or sources, conditions
+
+    def _convert_items(self) -> tuple[list[str], list[TypedSql]]:
+        select, builder, items, columns = self._select, self._lowering.builder, [], []
+        if select.is_compared and select.group is not None and not select.group.keys:
+            self._values = list(map(builder.comparison_operand, self._values))
+        for number, (value, column) in enumerate(zip(self._values, select.columns, strict=True), 1):
+            e = convert_item(value, column.type)
+            items.append(builder.sum_argument(e) if select.is_consumed else e.sql)
+            columns.append(TypedSql(f"c{number}", e.type, e.collated, one_case=e.one_case))
+        return items, columns
+
+    def _list_level_items(self) -> list[str]:
+        """Return the item that counts the depth, if the query is a step of a recursion."""
+        for table in list_tables(self._select.sources):
+            if (relation := self._lowering.names.relations[table.relation]).has_level:
+                level, limit = f"{relation.alias}.lvl", self._lowering.settings.cte_max_recursion_depth
+                failed = f"CASE WHEN {level} >= {limit} THEN error('AURORA:3636:{limit + 1}') ELSE 0 END"
+                return [f"CAST({level} + 1 + CAST({failed} AS BIGINT) AS BIGINT) AS lvl"]
+        return []
+
+    def _write_items(self, *more: str) -> str:
+        return ", ".join([*(f"{sql} AS c{number}" for number, sql in enumerate(self._items, 1)), *self._level, *more])
+
+    def _write_clauses(self) -> str:
+        """Return the clauses from FROM to HAVING."""
+        group, local_row = self._select.group, self._block.local_row
+        sources = ", ".join(filter(None, (self._from, local_row and f"(SELECT TRUE AS present) AS {local_row}")))
+        where = " AND ".join(self._where if group else [*self._where, *self._having])
+        having = " AND ".join(self._having if group else ())
+        if group is not None and group.rollup:  # an empty input has no total row
+            having = f"({having or 'TRUE'}) AND count(*) > 0"
+        parts = (" FROM ", sources), (" WHERE ", where), ("", self._group_by), (" HAVING ", having)
+        return "".join(keyword + sql for keyword, sql in parts if sql)
+
+    def write_all(self) -> QuerySql:
+        """Write a query without DISTINCT."""
+        lowering, select = self._lowering, self._select
+        terms = explicit = lower_order(lowering, select, self._block)
+        ties = list_ties(lowering, select, self._block) if select.keeps_order or select.is_derived else []
+        if select.keeps_order or explicit:
+            terms = list(dict.fromkeys([*explicit, *ties]))
+        terms = self._select_texts(terms)
+        sort_keys, exported = export_order((terms or ties) if select.is_derived else ())
+        items, clauses, limit = (
+            self._write_items(*sort_keys),
+            self._write_clauses(),
+            write_limit(lowering.builder, select),
+        )
+        query = QuerySql(f"SELECT {items}{clauses}", self._columns, bool(self._level), order=exported)
+        if select.is_single_row and select.is_independent and not (clauses or limit or select.group or terms):
+            query.row = self._items
+        if terms and (rows := self._try_sort_before_projection(clauses, terms)):
+            query.sql = f"SELECT {items} FROM {rows}{limit}"
+        elif terms and not sort_keys and (page := self._try_qualify_page(terms)):
+            query.sql += page + write_order_by(terms)
+        else:
+            query.sql += write_order_by(terms) + limit
+            if terms and select.is_top and not (explicit or select.group or select.reads.limit):
+                query.optional_sort = find_optional_sort(
+                    lowering.names.planner.plan(select.reads), write_order_by(terms)
+                )
+        return query
+
+    def _select_texts(self, terms: list[SortTerm]) -> list[SortTerm]:
+        """Select the `shown_texts`. Return the sort terms, which still refer to the numbers."""
+        for position in self._select.shown_texts:
+            text = as_string(self._values[position])
+            if self._select.is_derived:
+                self._items.append(text)
+            else:
+                terms = [term.inline(self._items) if term.key == position + 1 else term for term in terms]
+                self._items[position] = text
+        return terms
+
+    def _try_sort_before_projection(self, clauses: str, terms: Sequence[SortTerm]) -> str:
+        """Return the sorted rows of a single table, for a query that has too many items to sort them.
+
+        Return '' if an item would lose that order, or if a sort key is a computed item.
+        """
+        select, table = self._select, self._select.sources
+        if (
+            len(self._items) <= _MAX_SORTED_COLUMNS
+            or not select.is_top
+            or select.group
+            or not isinstance(table, StoredTable)
+        ):
+            return ""
+        if any(_may_reorder_rows(part) for e in select.items for part in e.walk()):
+            return ""
+        if any(isinstance(key, int) and select.items[key - 1].origin is None for key, _ in terms):
+            return ""
+        order_by = write_order_by([term.inline(self._items) for term in terms])
+        return f"(SELECT *{clauses}{order_by}) AS {self._lowering.names.relations[table.relation].alias}"
+
+    def _try_qualify_page(self, terms: Sequence[SortTerm]) -> str:
+        """Return a clause that applies LIMIT before the subqueries of the select list run, which may fail."""
+        select, builder = self._select, self._lowering.builder
+        if select.limit is None or not select.is_independent or not any(map(has_subquery, select.items)):
+            return ""
+        keys = [*(key.value for key in select.order), *(select.group.keys if select.group else ())]
+        if select.reads.windows or any(has_subquery(e) or is_random(e) for e in keys):
+            return ""
+        place = f"row_number() OVER ({write_order_by([term.inline(self._items) for term in terms]).lstrip()})"
+        skipped = 0 if select.offset is None else write_count(builder, select.offset)
+        return f" QUALIFY {place} - {skipped} BETWEEN 1 AND {write_count(builder, select.limit)}"
+
+    def write_distinct(self) -> QuerySql:
+        """Write a query with DISTINCT, whose sort keys are over the rows that remain."""
+        select, hidden = self._select, self._hidden
+        terms = list(map(self._lower_distinct_key, select.order))
+        ties = list_ties(self._lowering, select, self._block)
+        terms += map(self._hide, ties)
+        sort_keys, exported = export_order(terms if select.is_derived else ())
+        needs_keys = bool(hidden) or any(map(needs_group_key, self._values))
+        items = self._write_items(*(f"{term.key} AS o{number}" for number, term in enumerate(hidden, 1)))
+        sql = f"SELECT {self._write_distinct_on() if needs_keys else 'DISTINCT'} {items}{self._write_clauses()}"
+        if hidden:
+            # Deduplicate on the selected items, and sort each result row by the hidden keys of one source row.
+            if ties:
+                first = [SortTerm(f"o{number}", term.descends) for number, term in enumerate(hidden, 1)]
+                sql += write_order_by(first if select.group or select.reads.windows else first[-len(ties) :])
+            visible = [f"distinct_rows.{e.sql}" for e in self._columns]
+            sql = f"SELECT {', '.join([*visible, *sort_keys])} FROM ({sql}) AS distinct_rows"
+            terms += map(SortTerm, visible)
+        elif any(needs_keys or isinstance(term.key, str) for term in terms):
+            sql = f"SELECT {', '.join(['*', *sort_keys])} FROM ({sql}) AS distinct_rows"
+        sql += write_order_by(terms) + write_limit(self._lowering.builder, select)
+        return QuerySql(sql, self._columns, bool(self._level), order=exported)
+
+    def _lower_distinct_key(self, key: SortKey) -> SortTerm:
+        lowering = self._lowering
+        if key.from_items is not None:
+            value, columns = key.from_items
+            for column, e in zip(columns, self._columns, strict=True):
+                lowering.names.columns[column] = ColumnSql(f"distinct_rows.{e.sql}", e.collated)
+            return SortTerm(sort_key(lowering.lower(value)), key.descends)
+        term = lower_sort_key(lowering, key)
+        if key.position is None:
+            return self._hide(term)
+        if isinstance(term.key, int):
+            return term
+        e = self._columns[key.position]
+        return SortTerm(sort_key(TypedSql(f"distinct_rows.{e.sql}", e.type, e.collated)), key.descends)
+
+    def _hide(self, term: SortTerm) -> SortTerm:
+        self._hidden.append(term)
+        return SortTerm(f"distinct_rows.o{len(self._hidden)}", term.descends)
+
+    def _write_distinct_on(self) -> str:
+        """Return the DISTINCT ON clause that compares the select items as MySQL does."""
+        # DuckDB refuses a bare literal, so a computed item that is its own key is named by its position.
+        keys = (
+            str(number) if (key := group_key(e)) == e.sql and e.origin is None and not e.collated else key
+            for number, e in enumerate(self._values, 1)
+        )
+        return f"DISTINCT ON ({', '.join(keys)})"

@@ -1,0 +1,115 @@
+"""Writes the FROM clause, and records the SQL of its tables and columns."""
+
+from __future__ import annotations
+
+import json
+
+from aurora_mysql.catalog.collations.keys import is_language_collation, pads_space
+from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
+from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Table
+from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.sql.bound_tree.queries import (
+    BoundJoin,
+    BoundTable,
+    CteRead,
+    DerivedTable,
+    JsonTable,
+    StoredTable,
+    SystemTableRead,
+)
+from aurora_mysql.sql.lower.duckdb import operators
+from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_document, text_literal
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.names import ColumnSql, QueryNames, QuerySql, RelationSql
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import is_implicit_collation
+from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.util.memoize import identity_cache
+
+
+def lower_sources(lowering: Lowering, sources: BoundJoin | BoundTable | None) -> str:
+    """Return the SQL after FROM, or '' if there is no table."""
+    if sources is None:
+        return ""
+    if isinstance(sources, BoundJoin):
+        return _lower_join(lowering, sources)
+    alias = lowering.builder.alias()
+    lowering.names.relations[sources.relation] = RelationSql(alias)
+    return f"{_lower_table(lowering, sources, alias)} AS {alias}"
+
+
+def _lower_join(lowering: Lowering, join: BoundJoin) -> str:
+    left, right = lower_sources(lowering, join.left), lower_sources(lowering, join.right)
+    conditions = [
+        operators.compare(lowering.builder, "=", lowering.lower(a), lowering.lower(c)).sql for a, c in join.using
+    ]
+    if join.on is not None:
+        conditions.append(lowering.lower_condition(join.on))
+    if not conditions and not join.side:
+        return f"({left} CROSS JOIN {right})"
+    keyword = f"{join.side} JOIN" if join.side else "JOIN"
+    return f"({left} {keyword} {right} ON ({' AND '.join(conditions) or 'TRUE'}))"
+
+
+def _lower_table(lowering: Lowering, table: BoundTable, alias: str) -> str:
+    names = lowering.names
+    if isinstance(table, StoredTable):
+        return _lower_stored_table(lowering, table, alias)
+    if isinstance(table, SystemTableRead):
+        names.columns.update({column: ColumnSql(f"{alias}.{quote(column.name)}") for column in table.columns})
+        return table.use.name
+    if isinstance(table, CteRead):
+        query = names.ctes[table.key]
+        name_columns(names, table, query, RelationSql(alias, query.order, query.has_level))
+        return query.sql
+    assert isinstance(table, DerivedTable | JsonTable)
+    query = _lower_json_table(lowering, table) if isinstance(table, JsonTable) else lowering.lower_query(table.query)
+    name_columns(names, table, query, RelationSql(alias, query.order))
+    return f"{'LATERAL ' if table.is_lateral else ''}({query.sql})"
+
+
+def name_columns(names: QueryNames, table: BoundTable, query: QuerySql, relation: RelationSql) -> None:
+    """Record that `table` is the result of `query` under the alias of `relation`."""
+    names.relations[table.relation] = relation
+    for column, e in zip(table.columns, query.columns, strict=True):
+        names.columns[column] = ColumnSql(f"{relation.alias}.{e.sql}", e.collated, one_case=e.one_case)
+
+
+@identity_cache(entries=256)
+def _describe_columns(table: Table) -> list[tuple[ColumnSql, bool]]:
+    """Return the unqualified SQL of each column, and whether an optimistic query may use its letter case statistics."""
+    keyed = {c.name for c in collation_key_columns(table) if not is_wide(c.type)}
+    columns = []
+    for c in table.columns:
+        collation, collated = c.type.collation, duckdb_collation(c.type) is not None
+        is_simple = collated and not pads_space(collation) and not is_language_collation(collation)
+        key_sql = quote(COLLATION_KEY_PREFIX + c.name) if c.name in keyed else ""
+        columns.append((ColumnSql(quote(c.name), collated, key_sql), is_simple and is_implicit_collation(collation)))
+    return columns
+
+
+def _lower_stored_table(lowering: Lowering, stored: StoredTable, alias: str) -> str:
+    table, builder, names = stored.table, lowering.builder, lowering.names
+    for column, (c, ignores_case) in zip(stored.columns, _describe_columns(table), strict=True):
+        uses_case = builder.optimistic and ignores_case
+        one_case = builder.services.engine.case_stats.single_case(table.id, column.position) if uses_case else None
+        names.columns[column] = ColumnSql(
+            f"{alias}.{c.sql}", c.collated, c.key_sql and f"{alias}.{c.key_sql}", one_case
+        )
+    if stored.partitions is None:
+        return table.physical_name
+    return f"(SELECT * FROM {table.physical_name} AS {alias} WHERE {lowering.lower_condition(stored.partitions)})"
+
+
+def _lower_json_table(lowering: Lowering, table: JsonTable) -> QuerySql:
+    document, rows = as_document(lowering.lower(table.document)), lowering.builder.alias("j")
+    columns = [TypedSql(f"c{number}", column.type) for number, column in enumerate(table.columns, 1)]
+    items = [f"{_parse_value(f'{rows}.v[{number}]', e.type)} AS {e.sql}" for number, e in enumerate(columns, 1)]
+    call = f"my_json_table({document}, {text_literal(json.dumps(table.specification))})"
+    return QuerySql(f"SELECT {', '.join(items)} FROM (SELECT unnest({call}) AS v) AS {rows}", columns)
+
+
+def _parse_value(sql: str, t: SqlType) -> str:
+    if t.kind in ("string", "json"):
+        return sql
+    return f"my_time({sql}, {WARN})" if t.kind == "time" else f"CAST({sql} AS {types.duckdb_type(t)})"

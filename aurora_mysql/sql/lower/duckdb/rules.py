@@ -1,0 +1,28 @@
+"""Creates a lowering. Importing this module registers the rules for all nodes."""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.lower.duckdb import (  # noqa: F401
+    aggregates,
+    arithmetic,
+    bits,
+    branches,
+    casts,
+    columns,
+    grouping,
+    like,
+    literals,
+    long_lists,
+    predicates,
+    subqueries,
+    windows,
+)
+from aurora_mysql.sql.lower.duckdb.builder import Builder
+from aurora_mysql.sql.lower.duckdb.functions import builtins  # noqa: F401
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.queries.dispatch import lower_query
+from aurora_mysql.sql.plan.joins import AccessPlanner
+
+
+def make_lowering(builder: Builder, planner: AccessPlanner) -> Lowering:
+    return Lowering(builder, planner, lower_query)

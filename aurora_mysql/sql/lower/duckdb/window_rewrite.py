@@ -1,0 +1,166 @@
+"""Rewrites a comparison with a correlated aggregate subquery to use a window function.
+
+    FROM line, part WHERE line.part = part.id AND part.kind = 'x'
+                      AND line.price < (SELECT AVG(price) FROM line WHERE line.part = part.id)
+
+The subquery reads the same rows that the outer query has for that part, so it becomes ``AVG(price) OVER (PARTITION BY
+part.id)`` and `line` is read once instead of twice. (Zuzarte et al., WinMagic: Subquery Elimination Using Window
+Aggregation, SIGMOD 2003.)
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.sql.bound_tree.analysis import has_subquery
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundSelect, BoundTable, StoredTable, list_tables
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
+from aurora_mysql.sql.lower.duckdb.columns import convert_item, read_column
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, with_sql
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+
+_COMPARISONS = frozenset(("eq", "neq", "lt", "lte", "gt", "gte"))
+_AGGREGATES = frozenset(("avg", "sum", "min", "max", "count"))
+#: Predicates that are usually selective. Windows over all groups of a large table cost more than a second scan.
+_SELECTIVE = ("eq", "in", "like")
+#: The operations of the other conditions, which are deterministic and have no side effects.
+_PLAIN = _COMPARISONS | {
+    "column", "literal", "and", "or", "xor", "not", "is", "between", "in", "like", "nullsafeeq", "add", "sub", "mul",
+    "div", "intdiv", "mod", "neg", "adddate", "subdate", "extract", "trim", "case", "cast", "collate", "introducer",
+}  # fmt: skip
+
+#: For each column of the subquery's tables, the same column in the outer query.
+_Counterparts = dict[RelationColumn, RelationColumn]
+
+
+def try_window_rewrite(lowering: Lowering, select: BoundSelect, from_sql: str) -> str | None:
+    """Return a FROM clause that also applies WHERE, if that has exactly one such comparison and no other subquery."""
+    if not isinstance(select.sources, BoundJoin) or (joins := _list_join_conditions(select.sources)) is None:
+        return None
+    conditions = _list_conjuncts(select.where)
+    comparison = next(filter(has_subquery, conditions), None)
+    if comparison is None or comparison.operation not in _COMPARISONS or len(comparison.args) != 2:
+        return None
+    rest, sides = [e for e in conditions if e is not comparison], list(filter(has_subquery, comparison.args))
+    if len(sides) != 1 or not isinstance(subquery := sides[0], BoundSubquery) or subquery.operation != "subquery":
+        return None
+    if not isinstance(query := subquery.query, BoundSelect) or query.group is None or query.group.keys:
+        return None
+    if query.having or query.limit or query.ctes or (inner_joins := _list_join_conditions(query.sources)) is None:
+        return None
+    tables = list_tables(select.sources)
+    counterparts = _match_columns(list_tables(query.sources), tables)
+    shared = set(counterparts.values())
+    keys = [column for table in tables for column in _list_key(table) if column not in shared]
+    if not (shared and keys and _can_use_windows(query.items[0], shared)):
+        return None
+    if not _reads_same_rows([*rest, *joins], [*_list_conjuncts(query.where), *inner_joins], counterparts):
+        return None
+    lowering.known[subquery] = _lower_with_windows(lowering, query, counterparts, keys)
+    where = " AND ".join(map(lowering.lower_condition, rest)) or "TRUE"
+    return _select_columns(lowering, tables, f"FROM {from_sql} WHERE {where} QUALIFY {lowering.lower(comparison).sql}")
+
+
+def _list_conjuncts(conditions: Sequence[BoundExpr]) -> list[BoundExpr]:
+    return [part for e in conditions for part in (_list_conjuncts(e.args) if e.operation == "and" else [e])]
+
+
+def _list_join_conditions(sources: BoundJoin | BoundTable | None) -> list[BoundExpr] | None:
+    """Return the ON conditions of inner joins of whole tables that have keys, or None for any other FROM clause."""
+    if isinstance(sources, StoredTable):
+        return [] if sources.partitions is None and sources.table.key_index is not None else None
+    if not isinstance(sources, BoundJoin) or sources.side or sources.using:
+        return None
+    left, right = _list_join_conditions(sources.left), _list_join_conditions(sources.right)
+    return None if left is None or right is None else [*left, *right, *filter(None, [sources.on])]
+
+
+def _list_key(table: BoundTable) -> list[RelationColumn]:
+    assert isinstance(table, StoredTable)
+    by_name = {column.name.lower(): column for column in table.columns}
+    return [by_name[name] for name in map(str.lower, table.table.key_columns) if name in by_name]
+
+
+def _match_columns(inner: Sequence[BoundTable], outer: Sequence[BoundTable]) -> _Counterparts:
+    """Return the counterparts if each table of the subquery occurs exactly once in both queries, or else none."""
+    counterparts: _Counterparts = {}
+    for table in inner:
+        same = [other for other in outer if other.relation.table is table.relation.table]
+        if len(same) != 1 or same[0].columns[0] in counterparts.values():
+            return {}
+        counterparts.update(zip(table.columns, same[0].columns, strict=True))
+    return counterparts
+
+
+def _can_use_windows(e: BoundExpr, shared: set[RelationColumn], *, is_aggregated: bool = False) -> bool:
+    """Return True if the select item `e` reads only numbers and dates, and those only in simple aggregates.
+
+    In a window, the `shared` columns of the outer query would no longer be those of its current row.
+    """
+    if isinstance(e, BoundSubquery | BoundWindow):
+        return False
+    if e.origin is not None:
+        return is_aggregated and e.origin not in shared and (e.type.numeric or e.type.temporal)
+    if isinstance(e, BoundAggregate):
+        if e.is_distinct or e.operation not in _AGGREGATES:
+            return False
+        is_aggregated = True
+    return all(_can_use_windows(arg, shared, is_aggregated=is_aggregated) for arg in e.args)
+
+
+def _reads_same_rows(outer: Sequence[BoundExpr], inner: Sequence[BoundExpr], counterparts: _Counterparts) -> bool:
+    """Return True if both queries have the same conditions on the shared tables, and the outer one is selective."""
+    shared, equalities, is_selective = set(counterparts.values()), set(), False
+    for condition in outer:
+        if any(isinstance(e, BoundSubquery) or e.operation not in _PLAIN for e in condition.walk()):
+            return False
+        columns = {e.origin for e in condition.walk() if e.origin is not None}
+        if columns & shared:
+            equalities.add(_find_equated(condition, {}))
+        elif columns and condition.operation in _SELECTIVE:
+            is_selective = True
+    if any(e.origin in shared for condition in inner for e in condition.args):
+        return False
+    # Comparisons with literals never match: another execution may have different literals in the two places.
+    return is_selective and None not in equalities and equalities == {_find_equated(e, counterparts) for e in inner}
+
+
+def _find_equated(e: BoundExpr, counterparts: _Counterparts) -> frozenset[RelationColumn] | None:
+    """Return the two columns that `e` equates, or None for any other condition."""
+    if e.operation != "eq" or isinstance(e, BoundSubquery) or [arg.operation for arg in e.args] != ["column"] * 2:
+        return None
+    return frozenset(counterparts.get(arg.origin, arg.origin) for arg in e.args)
+
+
+def _lower_with_windows(
+    lowering: Lowering, query: BoundSelect, counterparts: _Counterparts, keys: Sequence[RelationColumn]
+) -> TypedSql:
+    """Return the select item of `query` over the outer rows, with its aggregates partitioned by `keys`."""
+    names, (item,) = lowering.names.columns, query.items
+    names.update({inner: names[outer] for inner, outer in counterparts.items()})
+    over = f" OVER (PARTITION BY {', '.join(group_key(read_column(lowering, key)) for key in keys)})"
+    for e in item.walk():
+        if isinstance(e, BoundAggregate):
+            lowering.known[e] = with_sql(e, write_aggregate(lowering, e, lowering.lower_args(e), over))
+    value = convert_item(lowering.lower(item), query.columns[0].type)
+    return TypedSql(value.sql, value.type, collated=value.collated)
+
+
+def _select_columns(lowering: Lowering, tables: Sequence[BoundTable], rows: str) -> str:
+    """Return a derived table that selects the columns of `tables` from `rows`. Later clauses read them from it."""
+    alias, names, items = lowering.builder.alias("w"), lowering.names.columns, list[str]()
+
+    def select(sql: str) -> str:
+        items.append(f"{sql} AS c{len(items) + 1}")
+        return f"{alias}.c{len(items)}"
+
+    for table in tables:
+        for column in table.columns:
+            stored = names[column]
+            names[column] = stored._replace(sql=select(stored.sql), key_sql=stored.key_sql and select(stored.key_sql))
+    return f"(SELECT {', '.join(items)} {rows}) AS {alias}"

@@ -1,0 +1,99 @@
+"""Writes the DuckDB SQL of window functions, and of aggregates with OVER."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from decimal import Decimal
+
+from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge
+from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
+from aurora_mysql.sql.lower.duckdb import zero_dates
+from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
+from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
+from aurora_mysql.sql.lower.duckdb.casts import cast_to
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
+from aurora_mysql.sql.type_rules import types
+
+_BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("first_value", "last_value", "nth_value")
+_BY_RANK = ("rank", "dense_rank", "percent_rank", "cume_dist")
+#: A frame with a longer distance has the same rows, and DuckDB may fail on it.
+_MAX_DAYS = MAX_YEARS * 365
+_DAY_US = 86_400_000_000
+
+
+@lowers(BoundWindow, shares_operands=False)
+def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
+    name, block = node.operation, lowering.names.blocks[node.block]
+    items = list(map(lowering.lower, node.args[: node.width]))
+    lowering.builder.row_identity = block.list_row_identity()
+    partition = list(map(lowering.lower, node.partition))
+    ordered = [lowering.lower(item.value) for item in node.order]
+    lowering.builder.row_identity = None
+    terms = [SortTerm(_sort_key(e), item.descends) for e, item in zip(ordered, node.order, strict=True)]
+    # MySQL sorts the rows for each window, and returns them in the order of the last one.
+    block.window_order = [*(SortTerm(_sort_key(e)) for e in partition), *terms] or block.window_order
+    frame = None if name in _BY_POSITION or name in _BY_RANK else node.frame
+    keys, counts_rows = terms, frame is not None and frame.kind == "ROWS"
+    if counts_rows or name in _BY_POSITION:
+        keys = [*terms, *_list_ties(block)]
+    elif frame is not None and (frame.start.distance, frame.end.distance) != (None, None):
+        keys = [SortTerm(_range_key(ordered[0]), node.order[0].descends)]
+    parts = [f"PARTITION BY {', '.join(map(group_key, partition))}"] if partition else []
+    if keys:
+        parts.append(write_order_by(keys).lstrip())
+    if frame is not None:
+        start, end = (_write_edge(frame, edge, ordered) for edge in (frame.start, frame.end))
+        parts.append(f"{frame.kind} BETWEEN {start} AND {end}")
+    over = f" OVER ({' '.join(parts)})"
+    if name not in (*_BY_POSITION, *_BY_FRAME_POSITION, *_BY_RANK):
+        return write_aggregate(lowering, node, items, over)
+    arguments = _write_arguments(node, items)
+    if name in _BY_FRAME_POSITION and not counts_rows:
+        # The ties must stay in the frame, so only the function sorts them.
+        arguments += write_order_by([*terms, *_list_ties(block)])
+    return f"{name}({arguments}){over}"
+
+
+def _write_arguments(node: BoundWindow, items: list[TypedSql]) -> str:
+    match node.operation:
+        case "ntile":
+            return as_integer(items[0])
+        case "lag" | "lead" if len(items) > 2:
+            return f"{cast_to(items[0], node.type)}, {as_integer(items[1])}, {cast_to(items[2], node.type)}"
+        case "lag" | "lead" | "nth_value":
+            return f"{items[0].sql}, {as_integer(items[1]) if items[1:] else 1}"
+    return items[0].sql if node.operation in _BY_FRAME_POSITION else ""
+
+
+def _list_ties(block: BlockSql) -> Sequence[SortTerm]:
+    """Return the terms that sort the rows or the groups which a window's own order leaves equal."""
+    return block.list_read_order() if block.group is None else order_by_first_row(block.list_read_order())
+
+
+def _sort_key(e: TypedSql) -> str:
+    """Return the sort key of a value. DuckDB refuses a bare NULL in ORDER BY."""
+    return as_number(e).sql if e.type.kind == "null" else sort_key(e)
+
+
+def _range_key(e: TypedSql) -> str:
+    """Return the sort key of a RANGE frame with a distance, in a type to which DuckDB can add that distance."""
+    if e.type.kind == "wide":
+        return f"CAST({as_string(e)} AS DECIMAL({types.MAX_DIGITS},{e.type.scale}))"
+    if e.type.zero == 2:
+        return zero_dates.null_if_zero(e.sql, e.type.kind)
+    return as_number(e).sql if e.type.kind == "bool" else _sort_key(e)
+
+
+def _write_edge(frame: Frame, edge: FrameEdge, ordered: list[TypedSql]) -> str:
+    side, distance = edge.side, edge.distance
+    if distance is None:
+        return "CURRENT ROW" if side == "CURRENT" else f"UNBOUNDED {side}"
+    if edge.unit:
+        months, microseconds = min(edge.interval[0], 12 * MAX_YEARS), min(edge.interval[1], _MAX_DAYS * _DAY_US)
+        return f"(to_months({months}) + to_microseconds({microseconds})) {side}"
+    if frame.kind == "ROWS":
+        return f"{distance if Decimal(distance) < MAX_FRAME_ROWS else MAX_FRAME_ROWS} {side}"
+    return f"{min(int(Decimal(distance)), _MAX_DAYS) if ordered[0].type.kind == 'date' else distance} {side}"

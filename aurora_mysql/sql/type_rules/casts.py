@@ -1,0 +1,59 @@
+"""The result types of CAST and CONVERT."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.collations.charsets import get_charset
+from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
+
+#: The greatest length of a string type.
+MAX_CAST_LENGTH = 2**32 - 1
+_MAX_SECOND_DIGITS = 6
+_FIXED_TYPES = {t.kind: t for t in (types.INT, types.UINT, types.DOUBLE, SqlType("float"), types.JSON, types.BINARY)}
+
+
+def derive_converted_type(t: SqlType, name: str) -> SqlType:
+    """Return the type of a value of type `t` in the character set `name`. Raises 1115 if that is unknown."""
+    charset = get_charset(name)
+    if charset.name == "binary":
+        return types.BINARY
+    if charset.name == "utf8mb4" and (t.collation == charset.default_collation or t.charset is None):
+        return t if t.kind == "string" else types.STRING
+    return SqlType("string", collation=charset.default_collation, irregular=True)
+
+
+def derive_cast_type(
+    settings: SessionSettings, t: SqlType, target: str, sizes: Sequence[int], charset: str | None
+) -> SqlType:
+    """Return the type of a cast from `t`. Raises 1425, 1426, 1427 or 1439 for an invalid scale, precision or length."""
+    size = sizes[0] if sizes else 0
+    if target == "string":
+        t = t if charset is None else derive_converted_type(t, charset)
+        return SqlType(
+            "string", collation=t.collation if charset else settings.collation_connection, irregular=t.irregular
+        )
+    if target == "decimal":
+        return _make_decimal(size if any(sizes) else 10, sizes[1] if len(sizes) > 1 else 0)
+    if target in types.TEMPORAL:
+        if size > _MAX_SECOND_DIGITS:
+            raise mysql_error(1426, size, "CAST", _MAX_SECOND_DIGITS)
+        zero = t.zero if t.temporal else types.zero_date_level(settings.date_rules)
+        return SqlType(target, scale=0 if target == "date" else size, zero=0 if target == "time" else zero)
+    if target == "binary" and size > MAX_CAST_LENGTH:
+        raise mysql_error(1439, "cast as char", MAX_CAST_LENGTH)
+    return types.INT if target == "year" else _FIXED_TYPES[target]
+
+
+def _make_decimal(precision: int, scale: int) -> SqlType:
+    if scale > types.MAX_SCALE:
+        raise mysql_error(1425, scale, "", types.MAX_SCALE)
+    if precision > MAX_WIDE_DIGITS:
+        raise mysql_error(1426, precision, "", MAX_WIDE_DIGITS)
+    if scale > precision:
+        raise mysql_error(1427, "")
+    return SqlType("wide" if precision > types.MAX_DIGITS else "decimal", precision, scale)

@@ -1,0 +1,131 @@
+"""The rules that decide in which type MySQL compares two values."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TypeVar
+
+from aurora_mysql.catalog.collations.keys import is_language_collation, pads_space
+from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.type_rules.collations import comparison_collation, is_ci, is_implicit_collation, is_irregular
+from aurora_mysql.sql.type_rules.typed import Typed
+from aurora_mysql.sql.type_rules.types import SqlType
+
+_Typed = TypeVar("_Typed", bound=Typed)
+ORDERED = ("<", "<=", ">", ">=")
+
+
+def _is_indexed_integer(e: Typed) -> bool:
+    """Return True if `e` is an integer column that begins an index."""
+    column = e.origin
+    if not e.type.integral or column is None or column.relation is None or column.relation.table is None:
+        return False
+    return any(index.columns[0].lower() == column.name.lower() for index in column.relation.table.indexes)
+
+
+def find_tolerance(a: Typed, c: Typed) -> str | None:
+    """Return the difference below which a FLOAT(m,d) equals the other operand, or None if it must be the same number.
+
+    As in MySQL, that is half of the last decimal, so that a stored 9.8 equals 9.8.
+    """
+    for column, other in ((a.type, c), (c.type, a)):
+        scale = column.declared.scale if column.kind == "float" and column.declared is not None else None
+        if scale is not None and other.type.kind in ("int", "decimal"):
+            return f"5e-{max(scale, other.type.decimals) + 1}"
+    return None
+
+
+def adopts_binary(t: SqlType) -> bool:
+    """Return True for the type of a text column, as which a binary literal is read in a comparison."""
+    return t.kind == "string" and bool(t.collation) and not t.coercible and t.byte_codec is None
+
+
+def adopt_character_set(a: _Typed, c: _Typed) -> tuple[_Typed, _Typed]:
+    """Read a binary literal as text if it is compared with a column of text, whose collation has precedence."""
+
+    def adopt(e: _Typed, other: SqlType) -> _Typed:
+        return e.as_text if adopts_binary(other) and e.as_text is not None else e
+
+    return adopt(a, c.type), adopt(c, a.type)
+
+
+def find_rounded_scale(column: Typed, other: Typed) -> int | None:
+    """Return the decimals of a FLOAT(m,d) if a condition compares it with a value that MySQL converts to its type."""
+    declared = column.type.declared
+    is_value = not other.name and other.type.kind in ("string", "double", "decimal")
+    return declared.scale if is_value and column.type.kind == "float" and declared else None
+
+
+def is_exact_key_search(operator: str, text: Typed, column: Typed) -> bool:
+    """Return True if MySQL converts a string to the type of an indexed column, so that ids above 2**53 differ."""
+    is_text = text.type.kind == "string" and not (text.type.is_enum_or_set or text.is_date_string)
+    return operator in ("=", "<=>") and is_text and _is_indexed_integer(column)
+
+
+def is_null_if_zero(e: Typed) -> bool:
+    """Return True for a NOT NULL column of dates. As in MySQL, IS NULL finds its zero dates, for ODBC clients."""
+    column = None if e.origin is None else e.origin.column
+    return column is not None and not column.nullable and column.type.name in ("date", "datetime")
+
+
+def prepare_between(
+    settings: SessionSettings,
+    operands: Sequence[_Typed],
+    collate: Callable[[_Typed, str], _Typed],
+    to_number: Callable[[_Typed], _Typed],
+    to_searched: Callable[[_Typed], _Typed],
+) -> list[_Typed]:
+    """Convert the operands of BETWEEN where its two comparisons would otherwise use different types."""
+    e, low, high = operands
+    if any(x.explicit for x in (e, low, high)) and all(x.type.kind == "string" for x in (e, low, high)):
+        # One collation for all three.
+        name = comparison_collation((e, low, high), "between", settings.collation_connection)
+        e, low, high = (collate(x, name) for x in (e, low, high))
+    if any(x.type.temporal for x in (e, low, high)) and any(
+        x.type.numeric and not x.is_literal for x in (e, low, high)
+    ):
+        # All three are compared as numbers.
+        e, low, high = (to_number(x) if x.type.temporal else x for x in (e, low, high))
+    if e.type.textual and low.type.numeric != high.type.numeric and not (low.type.temporal or high.type.temporal):
+        # One numeric bound makes both comparisons numeric.
+        low, high = (to_number(x) if x.type.textual else x for x in (low, high))
+    if e.type.kind == "json" and low.type.numeric and high.type.numeric:
+        e = to_number(e)  # BETWEEN doesn't use JSON comparison
+    elif all(x.type.kind in ("json", "string") for x in (e, low, high)):
+        e, low, high = (to_searched(x) for x in (e, low, high))
+    return [e, low, high]
+
+
+def prepare_case(subject: _Typed, value: _Typed, to_searched: Callable[[_Typed], _Typed]) -> tuple[_Typed, _Typed]:
+    """Convert the operands of CASE, which unlike `=` compares JSON with a string by text: JSON null equals 'null'."""
+    is_by_text = {subject.type.kind, value.type.kind} == {"json", "string"}
+    return (to_searched(subject), to_searched(value)) if is_by_text else (subject, value)
+
+
+def has_list_collation(operands: Sequence[Typed]) -> bool:
+    """Return True if a COLLATE clause on one value of IN applies to the subject and the whole list."""
+    return any(e.explicit for e in operands[1:]) and all(e.type.kind == "string" for e in operands)
+
+
+def is_integer_list(e: Typed, values: Sequence[Typed]) -> bool:
+    """Return True if IN compares an integer with integer literals, and so converts nothing."""
+    return e.type.integral and not e.type.is_year and all(v.type.kind == "int" and v.is_literal for v in values)
+
+
+def can_fold(e: Typed) -> bool:
+    """Return True if `e` can be compared with strings through their case-insensitive collation keys."""
+    is_foldable = e.type.kind == "string" and is_ci(e.type.collation) and not pads_space(e.type.collation)
+    return is_foldable and not (e.is_literal or e.explicit or is_irregular(e) or e.has_unknown_characters)
+
+
+def has_plain_like(e: Typed, collation: str) -> bool:
+    """Return True if LIKE in `collation` matches `e` by its code points, at most after folding case and accents."""
+    if e.type.kind != "string" or is_language_collation(collation) or is_irregular(e):
+        return False
+    is_known = not (e.is_literal or e.has_unknown_characters) and e.type.collation == collation
+    return not is_ci(collation) or (is_implicit_collation(collation) and is_known)
+
+
+def pair_rows(args: Sequence[_Typed], width: int) -> list[list[tuple[_Typed, _Typed]]]:
+    """Pair the first `width` arguments of IN with the values of each row that follows them."""
+    return [list(zip(args[:width], args[at : at + width], strict=True)) for at in range(width, len(args), width)]
