@@ -51,6 +51,8 @@ _BEFORE_SIGNED_NUMBER = word_set("""
     RLIKE SELECT STARTS UNTIL WHEN WHILE XOR
 """)
 _INTRODUCERS = word_set("_ASCII _BINARY _LATIN1 _UCS2 _UTF16 _UTF32 _UTF8 _UTF8MB3 _UTF8MB4")
+#: Like quoted names, these frequent tokens are already normalized.
+_UNCHANGED = KEYWORDS.union(".,=(").difference(_SYNONYMS, ["NULL"])
 
 _VALUE, _VALUES = "?", "?, ..."
 _ROW_OF = {_VALUE: "(?)", _VALUES: "(...)"}
@@ -106,9 +108,13 @@ def compute_digest(sql: str, *, backslash_escapes: bool = True, ansi_quotes: boo
 @bounded_cache(calls=512, items=50_000)
 def _digest_of(tokens: tuple[_Token, ...], is_cut_off: bool) -> Digest:
     normalizer = _Normalizer()
-    for token in tokens:
-        normalizer.add(*token)
     parts = normalizer.parts
+    for token in tokens:
+        text = token[4] or " "
+        if text in _UNCHANGED or (text[0] == text[-1] == "`" and text.count("`") == 2):
+            parts.append(text)
+        else:
+            normalizer.add(*token)
     if is_cut_off:
         normalizer.close_list()
     while parts and parts[-1] == ";":
@@ -137,9 +143,7 @@ class _Normalizer:
 
     def add(self, *groups: str | None) -> None:
         rows, row_comma, quote, comma, text, parenthesis = groups
-        if text in (".", ",", "=") or (text and text[0] == text[-1] == "`" and text.count("`") == 2):
-            self.parts.append(text)  # Most tokens are already normalized.
-        elif rows:
+        if rows:
             self._add_row(_VALUES if row_comma else _VALUE, is_repeated=True)
         elif text is None:
             while not quote and self._last() in ("-", "+") and self._last(2) in _BEFORE_SIGNED_NUMBER:
@@ -186,6 +190,8 @@ class _Normalizer:
             self.parts.append("(_charset)")
         elif word in KEYWORDS or (is_called and (word in _FUNCTION_KEYWORDS or self._in_hint)):
             self.parts.append(_SYNONYMS.get(word, word))
+        elif text.isidentifier():
+            self.parts.append(f"`{text}`")
         elif name := text.lstrip("@"):
             names = _NAME_PART.findall(name)
             parts = [part if part == "." else _quote(part) for part in names]
@@ -198,7 +204,7 @@ class _Normalizer:
 
     def _is_value_expected(self) -> bool:
         """Return True if a NULL at this point is a value, and not part of IS NULL or of a column's definition."""
-        if self._last(len(self.parts)) in ("CREATE", "ALTER"):
+        if self.parts and self.parts[0] in ("CREATE", "ALTER"):
             return self._last() in ("DEFAULT", "(", ",", "=", "SELECT", "THEN", "ELSE", "RETURN")
         return self._last() != "IS" and self.parts[-2:] != ["IS", "NOT"]
 

@@ -12,7 +12,8 @@ from aurora_mysql.sql.parse.tokens.lexer import quoted_end
 _ENDS = ["WHERE", "GROUP", "HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT", "INTO", "FOR", "LOCK", "WINDOW"]
 _ENDS += ["PROCEDURE", r"FROM(?!\s+FIRST\s+(?:OVER|RESPECT\s+NULLS)\b)"]  # NTH_VALUE has a FROM of its own.
 _COMMENT = r"/\*|--(?=[\s\x00-\x1f]|\Z)|\#"
-_PUNCTUATION = rf"""(?P<quote>['"`])|(?P<comment>{_COMMENT})|[()]"""
+#: Short quoted names are matched whole, which is faster than calling the scanner.
+_PUNCTUATION = rf"""(?P<name>`[^`]{{1,64}}+`(?:\.`[^`]{{1,64}}+`)?)|(?P<quote>['"`])|(?P<comment>{_COMMENT})|[()]"""
 _DELIMITER = re.compile(
     # The lookahead rejects most positions with a single test.
     rf"""(?=[^\s\d])(?:(?<![\w$@.])(?:SELECT|{"|".join(_ENDS)})(?![\w$])|(?=\W)(?:{_PUNCTUATION}|[,;]))""",
@@ -54,6 +55,8 @@ class _SpanScanner:
         sql, levels, offset = self._sql, self._levels, 0
         while (match := self._next(offset)) is not None:
             offset, start, word = match.end(), match.start(), match.group().upper()
+            if match.lastgroup == "name":
+                continue
             if match.lastgroup == "quote":
                 offset = quoted_end(sql, start)
             elif match.lastgroup == "comment":

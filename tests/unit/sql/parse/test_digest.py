@@ -47,3 +47,7 @@ def test_sql_mode_decides_what_a_value_is() -> None:
     assert compute_digest('SELECT "a"').text == "SELECT ?"
     assert compute_digest('SELECT "a"', ansi_quotes=True).text == "SELECT `a`"
     assert compute_digest(r"SELECT 'a\' + 'secret'", backslash_escapes=False).text == "SELECT ? + ?"
+
+
+def test_text_may_start_with_null() -> None:
+    assert compute_digest("NULL").text == "?"
