@@ -7,9 +7,8 @@ from collections.abc import Iterable
 from typing import Any
 
 import pytest
-from sqlglot import exp, parse_one
+from sqlglot import exp
 
-import aurora_mysql.sql.parse.dialect
 from aurora_mysql.engine.rowstore import store_file, table_copy
 from aurora_mysql.engine.transaction import queries
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -17,6 +16,7 @@ from aurora_mysql.errors import StalePlanError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.run import row_runner
 from aurora_mysql.sql.run.row_query import RowQuery, through_duckdb
 from aurora_mysql.sql.run.row_runner import try_run
@@ -25,8 +25,7 @@ from tests.support.schema_session import SchemaSession
 
 
 def parse(sql: str) -> exp.Expression:
-    assert aurora_mysql.sql.parse.dialect
-    return parse_one(sql, dialect="mysql")
+    return parse_one_mysql(sql)
 
 
 async def rows_in(result: Any) -> list[tuple[Any, ...]]:

@@ -1,4 +1,4 @@
-"""Recognize the keyword DEFAULT as a value, which sqlglot parses like a name."""
+"""Recognize the keyword DEFAULT as a value, which the tree may hold as a name."""
 
 from __future__ import annotations
 

@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.bound_values import BoundText
-from aurora_mysql.sql.parse.grammar.statements import check_text, check_tokens
+from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.rewrites import list_rewrite
 from aurora_mysql.sql.parse.rewrites.lifted_values import HEX_KINDS, lift_values, read_negative
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -36,9 +36,6 @@ class Fingerprint:
 
     `placeholders` has the number of the ``?`` that a `BoundText` has replaced, by the parameter's index. `hex_params`
     says for the index of each lifted hexadecimal literal whether it had _binary.
-
-    If the statement may contain list parameters, `without_lists` returns its fingerprint
-    with one parameter per literal.
     """
 
     key: str
@@ -53,7 +50,6 @@ class Fingerprint:
     flags: list[str] = field(default_factory=list)
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
-    without_lists: Callable[[], Fingerprint] | None = None
     placeholders: dict[int, int] = field(default_factory=dict)
     hex_params: dict[int, bool] = field(default_factory=dict)
 
@@ -62,7 +58,7 @@ _PRIORITIES = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY")
 
 
 def normalize_insert(statement: Statement) -> Statement:
-    """Rewrite INSERT or REPLACE to the only form that the parser knows: ``INSERT INTO t (columns) VALUES ...``.
+    """Rewrite INSERT or REPLACE to the form whose rows can be collapsed: ``INSERT INTO t (columns) VALUES ...``.
 
     REPLACE and IGNORE move to `flags`, which are part of the fingerprint's key.
     """
@@ -120,54 +116,6 @@ def normalize_insert(statement: Statement) -> Statement:
     return Statement(statement.text, rewritten, literals, "INSERT", statement.param_count, flags, statement.row_alias)
 
 
-_CHANGE_MODIFIERS = {"UPDATE": ("LOW_PRIORITY", "IGNORE"), "DELETE": ("LOW_PRIORITY", "QUICK", "IGNORE")}
-
-
-def strip_modifiers(statement: Statement) -> Statement:
-    """Remove the modifiers of UPDATE and DELETE, which the parser does not know. IGNORE becomes a flag."""
-    tokens, statement_type = statement.tokens, statement.type
-    start = 1
-    if statement_type == "WITH":
-        start = _skip_with_clause(tokens)
-        statement_type = tokens[start - 1].upper() if start else ""
-    modifiers = _CHANGE_MODIFIERS.get(statement_type, ())
-    end = start
-    while end < len(tokens) and tokens[end].upper() in modifiers:
-        end += 1
-    dropped = {*range(start, end), *(_find_target_stars(tokens, end) if statement_type == "DELETE" else ())}
-    if not dropped:
-        return statement
-    check_tokens(tokens, statement.text)  # Check the syntax before removing tokens.
-    flags = ["IGNORE"] if "IGNORE" in (token.upper() for token in tokens[start:end]) else []
-    remaining = [i for i in range(len(tokens)) if i not in dropped]
-    literals = {new: statement.literals[old] for new, old in enumerate(remaining) if old in statement.literals}
-    texts = [tokens[i] for i in remaining]
-    return Statement(statement.text, texts, literals, statement.type, statement.param_count, flags)
-
-
-def _find_target_stars(tokens: list[str], start: int) -> list[int]:
-    """Return the token indexes of ``.*`` after the targets of a multi-table DELETE."""
-    indexes: list[int] = []
-    depth = 0
-    for index in range(start, len(tokens) - 1):
-        depth += (tokens[index] == "(") - (tokens[index] == ")")
-        if depth == 0 and tokens[index] == "." and tokens[index + 1] == "*":
-            indexes += [index, index + 1]
-        elif tokens[index].upper() == "WHERE":
-            break
-    return indexes
-
-
-def _skip_with_clause(tokens: list[str]) -> int:
-    """Return the index after the UPDATE or DELETE that follows a WITH clause, or 0 for another statement."""
-    depth = 0
-    for index, token in enumerate(tokens):
-        depth += (token == "(") - (token == ")")
-        if depth == 0 and tokens[index - 1] == ")" and token.upper() in _CHANGE_MODIFIERS:
-            return index + 1
-    return 0
-
-
 def _ends_value(tokens: list[str], index: int) -> bool:
     """Return True if a value of ``INSERT ... SET`` ends at `index`: at a comma, a row alias or ON DUPLICATE KEY."""
     return tokens[index] == "," or tokens[index].upper() == "AS" or _is_on_duplicate(tokens, index)
@@ -221,27 +169,15 @@ def parameterize(statement: Statement) -> Fingerprint:
             fingerprint.rows = len(values) // width
         fingerprint.key = " ".join((*statement.flags, statement.row_alias, *statement.row_columns, fingerprint.key))
         return fingerprint
-    if statement.type in ("UPDATE", "DELETE", "WITH"):
-        statement = strip_modifiers(statement)
-        fingerprint = _extract_literals(statement)
-        if statement.flags:
-            fingerprint.flags = statement.flags
-            fingerprint.key = " ".join((*statement.flags, fingerprint.key))
-        return fingerprint
     return _extract_literals(statement)
 
 
-def _extract_literals(statement: Statement, *, lists: bool = True) -> Fingerprint:
-    has_lists = list_rewrite.may_have_lists(statement)
-    statement = statement if has_lists else lift_values(statement)
-    if not has_lists:
-        tokens, literals = list(statement.tokens), statement.literals
+def _extract_literals(statement: Statement) -> Fingerprint:
+    if list_rewrite.may_have_lists(statement):
+        tokens, literals = list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
     else:
-        tokens, literals = (
-            list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
-            if lists
-            else list_rewrite.expand_lists(statement)
-        )
+        statement = lift_values(statement)
+        tokens, literals = list(statement.tokens), statement.literals
     params: list[Value] = []
     kinds: list[str] = []
     positions: list[int] = []
@@ -258,10 +194,7 @@ def _extract_literals(statement: Statement, *, lists: bool = True) -> Fingerprin
         params.append(value)
         positions.append(index)
     key = " ".join(tokens) + (f" {placeholders}" if placeholders else "")
-    fingerprint = Fingerprint(key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params)
-    if has_lists and lists:
-        fingerprint.without_lists = lambda: _extract_literals(statement, lists=False)
-    return fingerprint
+    return Fingerprint(key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params)
 
 
 def _find_row_clauses(statement: Statement) -> int | None:
@@ -309,7 +242,7 @@ def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | 
 _COLLAPSE_ROWS_THRESHOLD = 16
 
 
-def find_values_keyword(tokens: Sequence[str]) -> int:
+def _find_values_keyword(tokens: Sequence[str]) -> int:
     """Return the index of the keyword before the rows of a normalized INSERT, or 0. `value` is also a name."""
     candidates = (at for at in range(3, len(tokens) - 1) if tokens[at + 1] == "(" and tokens[at - 1] != ".")
     return next((at for at in candidates if tokens[at][:7].upper() in ("VALUES", "VALUE")), 0)
@@ -322,7 +255,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
     matters. `is_first` means that the statement holds only the first of many rows.
     """
     tokens, literals = statement.tokens, statement.literals
-    start = find_values_keyword(tokens)
+    start = _find_values_keyword(tokens)
     if not start or any(i < start for i in literals):
         return None
     first: list[str] | None = None

@@ -1,12 +1,12 @@
 """Give joins MySQL's precedence, and list the tables of nested joins.
 
-sqlglot reads a FROM clause as one flat list, which is joined from left to right. A table in that list can have joins
+A FROM clause is one flat list, which is joined from left to right. A table in that list can have joins
 of its own, which are applied first.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from sqlglot import exp
 
@@ -57,11 +57,10 @@ def find_outer_join(table: exp.Expression) -> exp.Join | None:
             return None
 
 
-def apply_join_precedence(statement: exp.Expression) -> None:
-    """Nest the joins that follow a comma, and remove the parentheses around the first tables of a write."""
-    for node in list_nodes(statement):
-        if len(node.args.get("joins") or ()) > 1:
-            _nest_after_commas(node)
+def apply_join_precedence(statement: exp.Expression, owners: Iterable[exp.Expression]) -> None:
+    """Nest the joins after a comma in `owners`, and remove the parentheses around the first tables of a write."""
+    for owner in owners:
+        _nest_after_commas(owner)
     if isinstance(statement, exp.Update | exp.Delete):
         source = (statement.args.get("using") or [statement.this])[0]
         while source is not None and _is_parenthesized(source):

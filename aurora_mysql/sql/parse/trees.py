@@ -1,13 +1,13 @@
-"""List and link the nodes of a syntax tree.
+"""Create, list and link the nodes of a syntax tree.
 
 Planning visits each tree several times. These loops do what sqlglot's methods do, without several calls for each node.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 
-from sqlglot import exp, parse_one
+from sqlglot import exp
 
 #: Outside parsing and binding, a node is only passed on.
 Node = exp.Expression
@@ -26,17 +26,28 @@ def list_nodes(root: exp.Expression) -> list[exp.Expression]:
     return nodes
 
 
-def link_children(parents: Iterable[exp.Expression]) -> None:
-    """Set the parent and position of each child of `parents`."""
-    node_type = exp.Expression
-    for parent in parents:
-        for key, value in parent.args.items():
-            if isinstance(value, node_type):
-                value.parent, value.arg_key = parent, key
-            elif type(value) is list:
-                for index, item in enumerate(value):
-                    if isinstance(item, node_type):
+def make_node(node_type: type[Node], /, **args: object) -> Node:
+    """Create a node without linking its children to it, so that a discarded tree has no reference cycles."""
+    node = node_type()
+    node.args = args
+    return node
+
+
+def link_tree(root: Node) -> None:
+    """Set the parent and position of each node below `root`."""
+    nodes, node_type, identifier_type = [root], exp.Expression, exp.Identifier
+    for parent in nodes:
+        if type(parent) is not identifier_type:
+            for key, value in parent.args.items():
+                if value is None:
+                    continue
+                if isinstance(value, node_type):
+                    value.parent, value.arg_key = parent, key
+                    nodes.append(value)
+                elif type(value) is list:
+                    for index, item in enumerate(value):
                         item.parent, item.arg_key, item.index = parent, key, index
+                    nodes += value
 
 
 def detach_node(node: Node, pinned: Collection[int]) -> None:
@@ -48,8 +59,3 @@ def detach_node(node: Node, pinned: Collection[int]) -> None:
 
 def make_table_node(database: str, name: str) -> exp.Table:
     return exp.table_(name, database or None, quoted=True)
-
-
-def list_table_names(query: str) -> list[tuple[str, str]]:
-    """Return the database, if it is given, and the name of each table in the text of a stored query."""
-    return [(node.db, node.name) for node in parse_one(query, dialect="mysql").find_all(exp.Table)]

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import lru_cache, partial
 
-import sqlglot
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Index, Table
@@ -27,6 +26,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.bound_tree.tree import Expr, IndexLookup
 from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
 
 #: For each function, the arguments that may be an indexed array, and the elements that the array then has of the other.
@@ -107,7 +107,7 @@ def _find_array_indexes(binder: Binder, node: exp.Expression, scope: Scope) -> I
 
 @lru_cache(maxsize=256)
 def _describe_stored(text: str) -> Hashable:
-    return _describe(sqlglot.parse_one(f"SELECT {text}", dialect="mysql").expressions[0], None)
+    return _describe(parse_one_mysql(f"SELECT {text}").expressions[0], None)
 
 
 def _describe(node: exp.Expression, names: dict[int, str] | None) -> Hashable:

@@ -81,7 +81,7 @@ def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[s
         if token.kind == "ident" and position and tokens[position - 1].text.upper() == "COLLATE":
             text = token.value.lower()
         elif token.kind == "string" and position and tokens[position - 1].text.upper() == "ESCAPE":
-            text = _INTRODUCER.sub("", text)  # SHOW CREATE TABLE prints one, which sqlglot can't parse here.
+            text = _INTRODUCER.sub("", text)  # SHOW CREATE TABLE prints one, which earlier releases can't parse here.
         elif position and tokens[position - 1].text.upper() == "AS" and text.lower() in _GEOMETRY_CASTS:
             text = text.lower()
         elif token.kind == "word" and text.lower() in _WITHOUT_PARENTHESES and not is_call:

@@ -1,6 +1,7 @@
-"""The parts of MySQL's grammar that sqlglot does not enforce or know.
+"""A recursive-descent parser for MySQL's queries and writes, which builds sqlglot's nodes.
 
-sqlglot accepts many dialects and skips tokens that it does not expect, so a statement with a typo could run with a
-different meaning. :mod:`.statements` therefore validates queries and DML against MySQL's grammar first, without
-building a tree.
+sqlglot's own parser accepts many dialects and skips tokens that it does not expect, so a statement with a typo could
+run with a different meaning. Each class here adds rules to the one before: cursor, operands, expressions, calls,
+tables, queries, statements. A rule is named after the construct that it consumes, and sets a node's arguments in
+sqlglot's order, which is the order of tree walks.
 """

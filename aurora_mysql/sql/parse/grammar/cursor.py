@@ -1,16 +1,25 @@
-"""The base of the recursive-descent syntax checker: a position in a token list and primitives to advance it."""
+"""The base of the parser: a position in a token list, and the rules for lists, names and literals."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
+from typing import TypeVar
+
+from sqlglot import exp
 
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED
+from aurora_mysql.sql.parse.tokens.lexer import unescape
+from aurora_mysql.sql.parse.trees import Node, make_node
 
 #: The grammar symbols of tokens that are neither words nor operators.
 STRING, INTEGER, NUMBER, BYTES, QUOTED, VARIABLE, PARAMETER, END = "'", "1", "1.5", "0x", "`", "@v", "?", ""
 #: The grammar symbols of a fingerprint's placeholders.
 _PLACEHOLDERS = {"?": PARAMETER, "?s": STRING, "?*s": STRING, "?i": INTEGER, "?I": INTEGER}
+#: Looking up the most frequent tokens is faster than classifying them.
+_KNOWN_SYMBOLS = _PLACEHOLDERS | {token: token for token in (*RESERVED, *"(),.=<>+-*/")}
 _MAX_WORD_LENGTH = 64
+
+_T = TypeVar("_T")
 
 
 class UnexpectedTokenError(Exception):
@@ -20,19 +29,21 @@ class UnexpectedTokenError(Exception):
         self.position = position
 
 
-def _symbol(token: str) -> str:
+def _classify(token: str) -> str:
     first = token[0]
+    if first == "`":
+        return QUOTED
     if first.isalpha():
         return BYTES if token[1:2] == "'" else token[:_MAX_WORD_LENGTH].upper()
     if first == "?":
-        return _PLACEHOLDERS.get(token, NUMBER)
+        return NUMBER
     if first in "'\"":
         return STRING
     if first.isdigit() or (first in ".-" and token[1:2].isdigit()):
         return BYTES if token[1:2] in ("x", "b") else INTEGER if token[:_MAX_WORD_LENGTH].isdigit() else NUMBER
     if first == "@":
         return "@" if token[-1] in "@." else VARIABLE
-    return QUOTED if first == "`" else token[:_MAX_WORD_LENGTH]
+    return token[:_MAX_WORD_LENGTH]
 
 
 def is_word(symbol: str) -> bool:
@@ -41,17 +52,36 @@ def is_word(symbol: str) -> bool:
     return first.isalpha() or first in ("`", "_", "$") or first > "\x7f"
 
 
-class GrammarCursor:
-    """A cursor over grammar symbols. `symbol` is the current one. Rules raise UnexpectedTokenError on a mismatch."""
+def make_identifier(token: str) -> Node:
+    if token[0] == "`":
+        return exp.Identifier(this=token[1:-1].replace("``", "`"), quoted=True)
+    return exp.Identifier(this=token, quoted=False)
 
-    def __init__(self, tokens: Sequence[str]) -> None:
-        self._symbols = [_symbol(token) for token in tokens]
+
+class GrammarCursor:
+    """A cursor over grammar symbols. `symbol` is the current one. Rules raise UnexpectedTokenError on a mismatch.
+
+    `literals` has the node of each placeholder of a fingerprint, by the position of its token. `is_stored` means that
+    the text comes from the catalog or the server itself.
+    """
+
+    def __init__(self, tokens: Sequence[str], literals: Mapping[int, Node], *, is_stored: bool = False) -> None:
+        self.tokens, self._literals, self.is_stored = tokens, literals, is_stored
+        self._symbols = [_KNOWN_SYMBOLS.get(token) or _classify(token) for token in tokens]
         self._symbols += [END] * 4
         self.position, self.symbol = 0, self._symbols[0]
+        #: The parameters whose values shape the tree, such as a type's length or an alias.
+        self.pinned: set[int] = set()
+        #: The position of the first token that the tree can't express. See :meth:`refuse`.
+        self.refused: int | None = None
+        #: The nodes whose joins have a comma before a JOIN.
+        self.mixed_joins: list[Node] = []
 
-    def advance(self) -> None:
-        self.position += 1
-        self.symbol = self._symbols[self.position]
+    def advance(self) -> str:
+        """Consume the current token and return its text."""
+        self.position = position = self.position + 1
+        self.symbol = self._symbols[position]
+        return self.tokens[position - 1]
 
     def peek(self, offset: int = 1) -> str:
         return self._symbols[self.position + offset]
@@ -59,6 +89,11 @@ class GrammarCursor:
     def require(self, condition: object) -> None:
         if not condition:
             raise UnexpectedTokenError(self.position)
+
+    def refuse(self, offset: int = -1) -> None:
+        """Make the token at `offset` an error if the statement runs. A stored program that has it stays readable."""
+        if self.refused is None:
+            self.refused = self.position + offset
 
     def accept(self, first: str, *rest: str) -> bool:
         """Consume `first` if it is next and return True. The symbols in `rest` are then required to follow."""
@@ -69,56 +104,86 @@ class GrammarCursor:
             self.expect(*rest)
         return True
 
-    def accept_any(self, symbols: Container[str]) -> bool:
-        if self.symbol not in symbols:
-            return False
+    def accept_any(self, symbols: Container[str]) -> str | None:
+        """Consume one of `symbols` and return it, or return None."""
+        symbol = self.symbol
+        if symbol not in symbols:
+            return None
         self.advance()
-        return True
+        return symbol
 
     def expect(self, *symbols: str) -> None:
         for symbol in symbols:
-            self.require(self.symbol == symbol)
+            if self.symbol != symbol:
+                raise UnexpectedTokenError(self.position)
             self.advance()
 
-    def expect_any(self, symbols: Container[str]) -> None:
-        self.require(self.accept_any(symbols))
+    def expect_any(self, symbols: Container[str]) -> str:
+        """Consume one of `symbols` and return it."""
+        symbol = self.symbol
+        if symbol == QUOTED and self.is_stored:  # A stored expression quotes DAY or DATE if a column has that name.
+            symbol = self.tokens[self.position][1:-1].upper()
+        self.require(symbol in symbols)
+        self.advance()
+        return symbol
 
-    def comma_list(self, item: Callable[[], object]) -> int:
-        """Consume one or more comma-separated items and return their count."""
-        count = 1
-        item()
-        while self.accept(","):
-            count += 1
-            item()
-        return count
+    def comma_list(self, item: Callable[[], _T]) -> list[_T]:
+        """Consume one or more comma-separated items."""
+        items = [item()]
+        while self.symbol == ",":
+            self.advance()
+            items.append(item())
+        return items
 
-    def enclosed_list(self, item: Callable[[], object], *, allow_empty: bool = False) -> None:
+    def enclosed_list(self, item: Callable[[], _T], *, allow_empty: bool = False) -> list[_T]:
         """Consume a parenthesized, comma-separated list."""
         self.expect("(")
-        if not (allow_empty and self.symbol == ")"):
-            self.comma_list(item)
+        items = [] if allow_empty and self.symbol == ")" else self.comma_list(item)
         self.expect(")")
+        return items
 
     @property
     def is_name(self) -> bool:
-        return is_word(self.symbol) and self.symbol not in RESERVED
+        return self.symbol not in RESERVED and is_word(self.symbol)
 
-    def name(self) -> None:
+    def name(self) -> Node:
         self.require(self.is_name)
-        self.advance()
+        return make_identifier(self.advance())
 
-    def name_or_string(self) -> None:
-        """Consume the name of a character set or collation."""
-        if not self.accept_any((STRING, "BINARY")):
-            self.name()
-
-    def dotted_name(self, max_parts: int = 3) -> None:
+    def dotted_name(self, max_parts: int = 3) -> list[Node]:
         """Consume a name of up to `max_parts` parts, stopping before ``.*``. No word is reserved next to a dot."""
-        self.require(self.is_name or (is_word(self.symbol) and self.peek() == "."))
-        self.advance()
-        for _ in range(max_parts - 1):
-            if self.symbol != "." or self.peek() == "*":
-                break
+        parts: list[Node] = []
+        while True:
+            if self.symbol in RESERVED and self.peek() == ".":
+                parts.append(exp.Identifier(this=self.advance(), quoted=True))
+            elif is_word(self.symbol) and (parts or self.symbol not in RESERVED):
+                parts.append(make_identifier(self.advance()))
+            else:
+                raise UnexpectedTokenError(self.position)
+            if self.symbol != "." or len(parts) == max_parts or self.peek() == "*":
+                return parts
             self.advance()
-            self.require(is_word(self.symbol))
-            self.advance()
+
+    def literal(self, *symbols: str) -> Node:
+        """Consume a literal or a placeholder, which must be one of `symbols`."""
+        symbol, node = self.symbol, self._literals.get(self.position)
+        self.require(symbol in symbols)
+        token = self.advance()
+        if node is not None:
+            return node
+        if token[0] == "?":
+            return exp.Placeholder()
+        if symbol == STRING:
+            return exp.Literal(this=unescape(token[1:-1], token[0]), is_string=True)
+        if symbol == BYTES:
+            kind = exp.HexString if "x" in token[:2].lower() else exp.BitString
+            return kind(this=token[2:] if token[0] == "0" else token[2:-1])
+        if token[0] == "-":  # A bound value.
+            return make_node(exp.Neg, this=exp.Literal(this=token[1:], is_string=False))
+        return exp.Literal(this="0" + token if token[0] == "." else token, is_string=False)
+
+    def pin(self, node: Node) -> Node:
+        """Return `node`. If it is a parameter, record that the tree is valid only for its current value."""
+        if "param" in node.meta:
+            self.pinned.add(node.meta["param"])
+        return node

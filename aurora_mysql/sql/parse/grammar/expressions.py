@@ -1,206 +1,164 @@
-"""Validate the syntax of expressions."""
+"""Parse operators by precedence climbing."""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
+from sqlglot import exp
 
-from aurora_mysql.sql.parse.grammar.cursor import (
-    BYTES,
-    INTEGER,
-    NUMBER,
-    PARAMETER,
-    QUOTED,
-    STRING,
-    VARIABLE,
-    GrammarCursor,
-    is_word,
+from aurora_mysql.sql.parse.grammar.cursor import PARAMETER, QUOTED, STRING, make_identifier
+from aurora_mysql.sql.parse.grammar.data_types import parse_charset_name
+from aurora_mysql.sql.parse.grammar.operands import OperandGrammar, make_call
+from aurora_mysql.sql.parse.grammar.operators import (
+    ARITHMETIC,
+    BIT_XOR,
+    COMPARISON,
+    COMPARISON_NODES,
+    LEVELS,
+    NEGATABLE_PREDICATES,
+    NODES,
+    PREDICATE,
+    SUM,
 )
-from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS, INTERVAL_UNITS, word_set
+from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.parse.trees import Node, make_node
 
-_CONNECTORS = word_set("AND OR XOR && ||")
-_COMPARISONS = word_set("= <=> < <= > >= <> !=")
-#: ``&>`` is the stand-in for || as concatenation.
-_ARITHMETIC = word_set("+ - * / % DIV MOD | & ^ << >> &>")
-_UNARY_OPERATORS = word_set("+ - ~ ! BINARY")
-_PREDICATES = word_set("IN BETWEEN LIKE REGEXP RLIKE")
-_ATOMS = frozenset((INTEGER, NUMBER, BYTES, PARAMETER, "NULL", "TRUE", "FALSE"))
-_QUERY_CONTINUATIONS = word_set("UNION EXCEPT INTERSECT ORDER LIMIT FOR LOCK")
+_PREFIXES = word_set("+ - ~ ! BINARY")
+_SUFFIXES = word_set("-> ->> COLLATE")
+_NAME_CONTINUATIONS = _SUFFIXES | {".", "("}
+#: These words are operators only before one of the given symbols. Otherwise they are aliases.
+_SECOND_WORDS = {"SOUNDS": ("LIKE",), "MEMBER": ("OF", "(")}
 
 
-class ExpressionGrammar(GrammarCursor, ABC):
-    """The grammar rules for expressions. Each method consumes the construct that it is named after."""
+def _needs_parentheses(left: Node, operator: str) -> bool:
+    """Return True if sqlglot's trees enclose the left operand of a comparison, as dialects disagree on precedence."""
+    if operator in ("IS", "<=>"):
+        return operator != "IS" if type(left) is exp.Is else type(left) is exp.Not or type(left) in COMPARISON_NODES
+    return type(left.this if type(left) is exp.Not else left) in (exp.Is, exp.NullSafeEQ)
 
-    #: The token range of the most recent parenthesized query.
-    _subquery = (0, 0)
 
-    @abstractmethod
-    def query(self) -> None: ...
+class ExpressionGrammar(OperandGrammar):
+    """The grammar rules for operators."""
 
-    @abstractmethod
-    def rest_of_query(self) -> None:
-        """Consume the set operations and clauses that follow a query's first block."""
-
-    @abstractmethod
-    def call(self) -> None: ...
-
-    @property
-    def is_query(self) -> bool:
-        return self.symbol in ("SELECT", "WITH", "TABLE") or (self.symbol == "VALUES" and self.peek() == "ROW")
-
-    def subquery(self) -> None:
-        self.expect("(")
-        self.query()
-        self.expect(")")
-
-    def parentheses(self) -> int:
-        """Consume a parenthesized query or expression list and return the number of items.
-
-        A prefix such as ``((SELECT 1)`` can continue as either.
-        """
-        begin = self.position
-        self.expect("(")
-        count, is_query = 1, self.is_query
-        if is_query:
-            self.query()
+    def expression(self, min_level: int = 0, first: Node | None = None) -> Node:
+        if self.symbol == QUOTED and (column := self._try_quoted_column()):
+            node, max_level = column, BIT_XOR
+        elif self.symbol == "NOT" and min_level <= COMPARISON:
+            self.advance()
+            node, max_level = make_node(exp.Not, this=self.expression(COMPARISON)), COMPARISON
         else:
-            count = self.comma_list(self.expression)
-            is_query = self._subquery == (begin + 1, self.position)
-            if is_query and self.symbol in _QUERY_CONTINUATIONS:
-                self.rest_of_query()
-        self.expect(")")
-        if is_query:
-            self._subquery = begin, self.position
-        return count
-
-    def expression(self) -> None:
-        while True:
-            while self.symbol == "NOT":
-                self.advance()
-            self._predicate()
-            self._comparisons()
-            if not self.accept_any(_CONNECTORS):
-                return
-
-    def _comparisons(self) -> None:
-        while True:
-            if self.accept("IS"):
-                self.accept("NOT")
-                self.expect_any(("NULL", "TRUE", "FALSE", "UNKNOWN"))
-            elif not self.accept_any(_COMPARISONS):
-                return
-            elif self.peek() == "(" and self.accept_any(("ALL", "ANY", "SOME")):
-                self.subquery()
+            node, max_level = first or self._unary(), BIT_XOR
+        # No operator can follow the result of a looser one: ``a IS NULL + 1`` is an error.
+        while min_level <= (level := LEVELS.get(symbol := self.symbol, -1)) <= max_level:
+            if level == COMPARISON:
+                node = self._comparison(node)
+            elif level == PREDICATE:
+                if symbol in _SECOND_WORDS and self.peek() not in _SECOND_WORDS[symbol]:
+                    break
+                node = self._predicate(node)
+            elif symbol == "COLLATE":
+                node = self._collate(node)
             else:
-                self._predicate()
+                self.advance()
+                node = make_node(NODES[symbol], this=node, expression=self.expression(level + 1))
+                if symbol in ("/", "%", "MOD"):
+                    node.args["safe"] = True
+            max_level = level
+        return node
 
-    def _predicate(self) -> None:
-        self.arithmetic()
+    def _try_quoted_column(self) -> Node | None:
+        """Consume a quoted table and column name. This shortcut serves most operands in the statements of ORMs."""
+        start, symbols = self.position, self._symbols
+        if symbols[start + 1] != "." or symbols[start + 2] != QUOTED or symbols[start + 3] in _NAME_CONTINUATIONS:
+            return None
+        self.position += 2
+        return make_node(exp.Column, this=make_identifier(self.advance()), table=make_identifier(self.tokens[start]))
+
+    def arithmetic(self) -> Node:
+        return self.expression(ARITHMETIC)
+
+    def _comparison(self, left: Node) -> Node:
+        operator = self.symbol
+        self.advance()
+        if _needs_parentheses(left, operator):
+            left = make_node(exp.Paren, this=left)
+        if operator == "IS":
+            is_negated, word = self.accept("NOT"), self.expect_any(("NULL", "TRUE", "FALSE", "UNKNOWN"))
+            value = exp.Null() if word in ("NULL", "UNKNOWN") else exp.Boolean(this=word == "TRUE")
+            test = make_node(exp.Is, this=left, expression=value)
+            return make_node(exp.Not, this=test) if is_negated else test
+        if self.symbol in ("ALL", "ANY", "SOME") and self.peek() == "(":
+            word, query = self.advance().upper(), self.enclosed_query()
+            query = make_node(exp.Subquery, this=query) if word == "ANY" else query
+            right = make_node(exp.All if word == "ALL" else exp.Any, this=query)
+        else:
+            right = self.expression(PREDICATE)
+        if operator == "<=>" and isinstance(right, exp.Predicate | exp.Not | exp.Escape):
+            right = make_node(exp.Paren, this=right)
+        return make_node(NODES[operator], this=left, expression=right)
+
+    def _predicate(self, subject: Node) -> Node:
+        if self.accept("SOUNDS", "LIKE"):
+            left, right = (make_node(exp.Soundex, this=side) for side in (subject, self.arithmetic()))
+            return make_node(exp.EQ, this=left, expression=right)
+        if self.accept("MEMBER"):
+            self.accept("OF")
+            if isinstance(array := self.parentheses(), exp.Tuple):
+                self.refuse()
+            is_enclosed = isinstance(array, exp.Paren) or isinstance(array.this, exp.Subquery)
+            return make_node(exp.JSONArrayContains, this=subject, expression=array.this if is_enclosed else array)
+        is_negated, word = self.accept("NOT"), self.expect_any(NEGATABLE_PREDICATES)
+        if word == "IN":
+            node = self._in(subject)
+        elif word == "BETWEEN":
+            low = self.arithmetic()
+            self.expect("AND")
+            node = make_node(exp.Between, this=subject, low=low, high=self.expression(PREDICATE))
+        elif word == "LIKE":
+            node = make_node(exp.Like, this=subject, expression=self.arithmetic(), negate=is_negated or None)
+            if self.accept("ESCAPE"):
+                node = make_node(exp.Escape, this=node, expression=self._unary())
+                if LEVELS.get(self.symbol, 0) >= ARITHMETIC:
+                    self.refuse(0)
+                    self.expression(ARITHMETIC, node)
+        else:
+            node = make_node(exp.RegexpLike, this=subject, expression=self.arithmetic())
+        if not is_negated:
+            return node
+        node = node if word == "LIKE" else make_node(exp.Not, this=node)
+        is_operand = self.symbol == "IS" or LEVELS.get(self.symbol) == PREDICATE
+        return make_node(exp.Paren, this=node) if is_operand else node
+
+    def _in(self, subject: Node) -> Node:
+        values = self.parentheses()
+        if isinstance(values, exp.Subquery) and not isinstance(values.this, exp.Values):
+            return make_node(exp.In, this=subject, query=values)
+        return make_node(exp.In, this=subject, expressions=values.expressions or [values.this])
+
+    def _unary(self) -> Node:
+        operator = self.symbol
+        if operator not in _PREFIXES:
+            node = self.operand()
+            return self._suffixes(node) if self.symbol in _SUFFIXES else node
+        self.advance()
+        self.require(self.symbol != "INTERVAL" or self.peek() == "(")
+        node = self._unary()
+        if operator == "BINARY":
+            return make_node(exp.Cast, this=node, to=exp.DataType(this=exp.DType.BINARY))
+        if operator == "!":
+            return make_node(exp.Paren, this=make_node(exp.Not, this=node))
+        return node if operator == "+" else make_node(exp.Neg if operator == "-" else exp.BitwiseNot, this=node)
+
+    def _suffixes(self, node: Node) -> Node:
+        """Consume JSON paths, and a COLLATE that can't apply to a whole sum because a tighter operator follows it."""
         while True:
-            if self.symbol == "NOT":
-                self.advance()
-                self.require(self.symbol in _PREDICATES)
-            word = self.symbol
-            if word in _PREDICATES:
-                self.advance()
-                if word == "IN":
-                    self.parentheses()
-                    continue
-                self.arithmetic()
-                if word == "BETWEEN":
-                    self.expect("AND")
-                    self.arithmetic()
-                elif word == "LIKE" and self.accept("ESCAPE"):
-                    self.arithmetic()
-            elif word == "SOUNDS" and self.peek() == "LIKE":
-                self.expect("SOUNDS", "LIKE")
-                self.arithmetic()
-            elif word == "MEMBER" and self.peek() in ("OF", "("):
-                self.advance()
-                self.accept("OF")
-                self.parentheses()
+            if arrow := self.accept_any(("->", "->>")):
+                node = make_call("json_extract", [node, self.literal(STRING, PARAMETER)])
+                node = node if arrow == "->" else make_call("json_unquote", [node])
+            elif self.symbol == "COLLATE" and (self.peek(2) in ("->", "->>") or LEVELS.get(self.peek(2), 0) > SUM):
+                node = self._collate(node)
             else:
-                return
+                return node
 
-    def arithmetic(self) -> None:
-        while True:
-            while self.symbol in _UNARY_OPERATORS:
-                self.advance()
-                self.require(self.symbol != "INTERVAL" or self.peek() == "(")
-            self._operand()
-            while self.symbol in ("COLLATE", "->", "->>"):
-                if self.accept("COLLATE"):
-                    self.name_or_string()
-                else:
-                    self.advance()
-                    self.expect_any((STRING, PARAMETER))
-            if not self.accept_any(_ARITHMETIC):
-                return
-
-    def _operand(self) -> None:
-        symbol = self.symbol
-        if is_word(symbol) and self.peek() == ".":
-            self._column_or_call()
-        elif symbol in _ATOMS:
-            self.advance()
-        elif symbol == STRING:
-            self._strings()
-        elif symbol == "(":
-            self.parentheses()
-        elif symbol in (VARIABLE, "@"):
-            self.variable()
-            if self.accept(":="):
-                self.expression()
-        elif symbol == "CASE":
-            self._case()
-        elif symbol == "INTERVAL":
-            self._interval()
-        elif self.peek() == "(" or symbol == "MATCH":
-            self.call()
-        elif self.peek() in (STRING, BYTES, PARAMETER) and (
-            symbol in ("DATE", "TIME", "TIMESTAMP") or symbol[0] == "_"
-        ):
-            self.advance()
-            if not self.accept_any((BYTES, PARAMETER)):
-                self._strings()
-        elif not self.accept_any(BARE_FUNCTIONS):
-            self._column_or_call()
-
-    def _column_or_call(self) -> None:
-        """Consume a column reference or a stored function call."""
-        self.dotted_name()
-        if self.symbol == "(":
-            self.enclosed_list(self.expression, allow_empty=True)
-
-    def _strings(self) -> None:
-        while self.symbol == STRING:
-            self.advance()
-
-    def variable(self) -> None:
-        if not self.accept(VARIABLE):
-            self.expect("@")
-            self.require(self.symbol in (STRING, QUOTED) or is_word(self.symbol))
-            self.advance()
-
-    def _case(self) -> None:
-        self.expect("CASE")
-        if self.symbol != "WHEN":
-            self.expression()
-        self.require(self.symbol == "WHEN")
-        while self.accept("WHEN"):
-            self.expression()
-            self.expect("THEN")
-            self.expression()
-        if self.accept("ELSE"):
-            self.expression()
-        self.expect("END")
-
-    def _interval(self) -> None:
-        """Consume ``INTERVAL amount unit`` or a call of the INTERVAL() function."""
-        self.expect("INTERVAL")
-        if self.symbol != "(":
-            self.expression()
-        elif self.parentheses() > 1:
-            return
-        elif self.accept_any(_ARITHMETIC):
-            self.expression()
-        self.expect_any(INTERVAL_UNITS)
+    def _collate(self, node: Node) -> Node:
+        self.expect("COLLATE")
+        name = self.name() if self.symbol == QUOTED else parse_charset_name(self)
+        return make_node(exp.Collate, this=node, expression=name)

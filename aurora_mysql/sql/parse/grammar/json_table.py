@@ -1,61 +1,54 @@
-"""Parse JSON_TABLE, including EXISTS PATH, ON EMPTY and ON ERROR, which sqlglot does not support."""
+"""Parse JSON_TABLE."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from sqlglot import exp
-from sqlglot.tokens import TokenType  # type: ignore[attr-defined]
+
+from aurora_mysql.sql.parse.grammar.cursor import INTEGER, STRING, GrammarCursor, is_word
+from aurora_mysql.sql.parse.grammar.data_types import accept_charset, parse_charset_name, parse_column_type
+from aurora_mysql.sql.parse.grammar.expressions import ExpressionGrammar
+from aurora_mysql.sql.parse.trees import Node, make_node
 
 
-def parse_json_table(parser: Any) -> exp.JSONTable:
-    """Parse the arguments of ``JSON_TABLE(expr, path COLUMNS (...))``."""
-    document = parser._parse_bitwise()
-    parser._match(TokenType.COMMA)
-    path = parser._parse_string()
-    return exp.JSONTable(this=document, path=path, schema=_schema(parser))
+def parse_json_table(grammar: ExpressionGrammar) -> Node:
+    """Consume ``JSON_TABLE(document, path COLUMNS (...))``."""
+    grammar.expect("JSON_TABLE", "(")
+    document = grammar.expression()
+    grammar.expect(",")
+    node = make_node(exp.JSONTable, this=document, path=grammar.literal(STRING), schema=_parse_columns(grammar))
+    grammar.expect(")")
+    return node
 
 
-def _schema(parser: Any) -> exp.JSONSchema:
-    if not parser._match_text_seq("COLUMNS"):
-        parser.raise_error("Expecting COLUMNS")
-    columns = parser._parse_wrapped_csv(lambda: _column(parser))
-    return exp.JSONSchema(expressions=columns)
+def _parse_columns(cursor: GrammarCursor) -> Node:
+    cursor.expect("COLUMNS")
+    return make_node(exp.JSONSchema, expressions=cursor.enclosed_list(lambda: _parse_column(cursor)))
 
 
-def _column(parser: Any) -> exp.JSONColumnDef:
-    if parser._match_text_seq("NESTED"):
-        parser._match_text_seq("PATH")
-        path = parser._parse_string()
-        return exp.JSONColumnDef(path=path, nested_schema=_schema(parser))
-    name = parser._parse_id_var()
-    if parser._match_pair(TokenType.FOR, TokenType.ORDINALITY) or parser._match_text_seq("FOR", "ORDINALITY"):
-        return exp.JSONColumnDef(this=name, ordinality=True)
-    column = exp.JSONColumnDef(this=name, kind=parser._parse_types(allow_identifiers=False))
-    if column.args["kind"] is None:
-        parser.raise_error("Expecting a type")
-    if parser._match(TokenType.CHARACTER_SET) or parser._match_text_seq("CHARACTER", "SET"):
-        column.set("charset", parser._parse_id_var().name)
-    if parser._match(TokenType.COLLATE):
-        column.set("collation", parser._parse_id_var().name)
-    if parser._match(TokenType.EXISTS):
-        column.set("exists", True)
-    if not parser._match_text_seq("PATH"):
-        parser.raise_error("Expecting PATH")
-    column.set("path", parser._parse_string())
-    while True:
-        action: Any
-        if parser._match_text_seq("ERROR"):
-            action = exp.var("ERROR")
-        elif parser._match(TokenType.NULL):
-            action = exp.var("NULL")
-        elif parser._match(TokenType.DEFAULT):
-            action = parser._parse_string()
+def _parse_column(cursor: GrammarCursor) -> Node:
+    if cursor.peek() in ("PATH", STRING) and cursor.accept("NESTED"):
+        cursor.accept("PATH")
+        return make_node(exp.JSONColumnDef, path=cursor.literal(STRING), nested_schema=_parse_columns(cursor))
+    name = cursor.name()
+    if cursor.accept("FOR", "ORDINALITY"):
+        return make_node(exp.JSONColumnDef, this=name, ordinality=True)
+    column = make_node(exp.JSONColumnDef, this=name, kind=parse_column_type(cursor))
+    if charset := accept_charset(cursor):
+        column.args["charset"] = charset.name
+    if cursor.accept("COLLATE"):
+        column.args["collation"] = parse_charset_name(cursor).name
+    while cursor.symbol not in ("EXISTS", "PATH"):  # Other attributes of the type, such as ZEROFILL.
+        if cursor.symbol == "(":
+            cursor.enclosed_list(lambda: cursor.expect(INTEGER))
         else:
-            return column
-        if parser._match_text_seq("ON", "EMPTY") or (parser._match(TokenType.ON) and parser._match_text_seq("EMPTY")):
-            column.set("on_empty", action)
-        elif parser._match_text_seq("ON", "ERROR") or parser._match_text_seq("ERROR"):
-            column.set("on_error", action)
-        else:
-            parser.raise_error("Expecting ON EMPTY or ON ERROR")
+            cursor.require(is_word(cursor.symbol))
+            cursor.advance()
+        cursor.refuse()
+    column.args["exists"] = cursor.accept("EXISTS")
+    cursor.expect("PATH")
+    column.args["path"] = cursor.literal(STRING)
+    while word := cursor.accept_any(("DEFAULT", "NULL", "ERROR")):
+        action = cursor.literal(STRING) if word == "DEFAULT" else exp.Var(this=word)
+        cursor.expect("ON")
+        column.args["on_" + cursor.expect_any(("EMPTY", "ERROR")).lower()] = action
+    return column

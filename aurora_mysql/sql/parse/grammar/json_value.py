@@ -1,11 +1,13 @@
-"""Parse the clauses of JSON_VALUE, which sqlglot does not support."""
+"""Parse JSON_VALUE, whose clauses become the arguments of an internal function."""
 
 from __future__ import annotations
 
-from typing import Any
-
 from sqlglot import exp
-from sqlglot.tokens import TokenType  # type: ignore[attr-defined]
+
+from aurora_mysql.sql.parse.grammar.data_types import parse_cast_type
+from aurora_mysql.sql.parse.grammar.expressions import ExpressionGrammar
+from aurora_mysql.sql.parse.grammar.operands import make_call
+from aurora_mysql.sql.parse.trees import Node, make_node
 
 #: The internal name of a call with clauses. Its arguments are the document, the path, NULL cast to the RETURNING type,
 #: and the ON EMPTY and ON ERROR actions (each the word ERROR or a value).
@@ -14,21 +16,19 @@ WITH_CLAUSES = "_json_value"
 WRITTEN = "written"
 
 
-def parse_json_value(parser: Any) -> exp.Anonymous:
-    """Parse the arguments and clauses of JSON_VALUE."""
-    arguments = parser._parse_csv(parser._parse_assignment)
-    if parser._match(TokenType.R_PAREN, advance=False):
-        return exp.Anonymous(this="JSON_VALUE", expressions=arguments)
-    kind: exp.Expr = exp.Null()
-    if parser._match(TokenType.RETURNING):
-        kind = exp.Cast(this=exp.Null(), to=parser._parse_types())
-    actions: dict[bool, exp.Expr] = {True: exp.Null(), False: exp.Null()}
-    while not parser._match(TokenType.R_PAREN, advance=False):
-        parser._match(TokenType.DEFAULT)
-        action = exp.var("ERROR") if parser._match_text_seq("ERROR") else parser._parse_unary()
-        is_empty = bool(parser._match_text_seq("ON", "EMPTY"))
-        if not (is_empty or parser._match_text_seq("ON", "ERROR")):
-            parser.raise_error("Expecting ON EMPTY or ON ERROR")
+def parse_json_value(grammar: ExpressionGrammar) -> Node:
+    """Consume the arguments and clauses of JSON_VALUE."""
+    arguments = grammar.comma_list(grammar.expression)
+    if grammar.symbol == ")":
+        return make_call("JSON_VALUE", arguments)
+    kind: Node = exp.Null()
+    if grammar.accept("RETURNING"):
+        kind = make_node(exp.Cast, this=kind, to=parse_cast_type(grammar))
+    actions: dict[str, Node] = {"EMPTY": exp.Null(), "ERROR": exp.Null()}
+    while grammar.symbol != ")":
+        word = grammar.expect_any(("DEFAULT", "NULL", "ERROR"))
+        action = grammar.arithmetic() if word == "DEFAULT" else exp.Null() if word == "NULL" else exp.Var(this=word)
         action.meta[WRITTEN] = True
-        actions[is_empty] = action
-    return exp.Anonymous(this=WITH_CLAUSES, expressions=[*arguments, kind, actions[True], actions[False]])
+        grammar.expect("ON")
+        actions[grammar.expect_any(actions)] = action
+    return make_call(WITH_CLAUSES, [*arguments, kind, *actions.values()])

@@ -1,242 +1,229 @@
-"""Validate the syntax of queries and their table references."""
+"""Parse queries and their clauses."""
 
 from __future__ import annotations
 
-from aurora_mysql.sql.parse.grammar.calls import CallGrammar
-from aurora_mysql.sql.parse.grammar.cursor import INTEGER, PARAMETER, STRING, VARIABLE, is_word
-from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
+from sqlglot import exp
 
-_SET_OPERATIONS = word_set("UNION EXCEPT INTERSECT")
-_JOINS = word_set("JOIN INNER CROSS STRAIGHT_JOIN LEFT RIGHT NATURAL")
+from aurora_mysql.sql.parse.grammar.cursor import END, INTEGER, PARAMETER, STRING, VARIABLE, make_identifier
+from aurora_mysql.sql.parse.grammar.operands import make_call, make_column
+from aurora_mysql.sql.parse.grammar.tables import TableGrammar
+from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS
+from aurora_mysql.sql.parse.trees import Node, make_node
+
+_SET_OPERATIONS: dict[str, type[Node]] = {"UNION": exp.Union, "EXCEPT": exp.Except, "INTERSECT": exp.Intersect}
 
 
-class QueryGrammar(CallGrammar):
-    """The grammar rules for queries. Each method consumes the construct that it is named after."""
+def _select_all(source: Node) -> Node:
+    return make_node(exp.Select, expressions=[exp.Star()], from_=make_node(exp.From, this=source))
 
-    def query(self) -> None:
-        self.with_clause()
-        self._query_block()
-        self.rest_of_query()
 
-    def with_clause(self) -> None:
-        if self.accept("WITH"):
-            self.accept("RECURSIVE")
-            self.comma_list(self._cte)
+def _values_to_select(query: Node) -> Node:
+    """Turn VALUES into a SELECT, as set operations and CTEs require. Return any other query unchanged."""
+    if isinstance(query, exp.Subquery):
+        query.args["this"] = _values_to_select(query.this)
+    if not isinstance(query, exp.Values):
+        return query
+    alias = make_node(exp.TableAlias, this=make_identifier("_values"))
+    rows = make_node(exp.Values, expressions=query.args.pop("expressions"), alias=alias)
+    return make_node(exp.Select, expressions=[exp.Star()], **query.args, from_=make_node(exp.From, this=rows))
 
-    def _cte(self) -> None:
-        self.name()
-        self.column_names()
+
+def attach_ctes(ctes: Node | None, statement: Node) -> Node:
+    """Return `statement` with the WITH clause that precedes it."""
+    if ctes is None:
+        return statement
+    while isinstance(statement, exp.Subquery) and len(statement.args) == 1:
+        statement = statement.this
+    if inner := statement.args.get("with_"):
+        ctes.args["expressions"] += inner.expressions
+        ctes.args["recursive"] |= inner.args["recursive"]
+    statement = _values_to_select(statement)
+    statement.args["with_"] = ctes
+    return statement
+
+
+class QueryGrammar(TableGrammar):
+    """The grammar rules for queries."""
+
+    #: The query that has an INTO clause, and the clause's targets.
+    into: tuple[Node, list[Node]] | None = None
+
+    def query(self) -> Node:
+        return attach_ctes(self.with_clause(), self.rest_of_query(self._query_block()))
+
+    def with_clause(self) -> Node | None:
+        if not self.accept("WITH"):
+            return None
+        is_recursive = self.accept("RECURSIVE")
+        return make_node(exp.With, expressions=self.comma_list(self._cte), recursive=is_recursive)
+
+    def _cte(self) -> Node:
+        alias = self.alias_with_columns(self.name())
         self.expect("AS")
-        self.subquery()
+        return make_node(exp.CTE, this=_values_to_select(self.enclosed_query()), alias=alias)
 
-    def column_names(self) -> None:
-        if self.symbol == "(":
-            self.enclosed_list(self.name)
-
-    def rest_of_query(self) -> None:
-        while True:
-            self._locks()
-            if not self.accept_any(_SET_OPERATIONS):
-                break
-            self.accept_any(("ALL", "DISTINCT"))
-            self._query_block()
+    def rest_of_query(self, first: Node) -> Node:
+        if self.symbol in (END, ")"):
+            return first
+        query, last = self._set_operations(first)
+        locked = last if isinstance(last, exp.Select) else query
+        if locked is not last and "locks" in last.args:
+            locked.args["locks"] = last.args.pop("locks")
         if self.peek(-1) not in ("UPDATE", "MODE") or self.peek(-2) not in ("FOR", "SHARE"):
-            self.order_by()
-            if self.limit() and self.accept_any((",", "OFFSET")):
-                self._row_count()
-        self._into()
-        self._locks()
-        self._into()
+            self.add_order_and_limit(query)
+            self._add_offset(query)
+        self._add_into(query)
+        self._add_locks(locked)
+        self._add_into(query)
+        return query
 
-    def limit(self) -> bool:
-        """Consume an optional LIMIT and its first number. Return True if it was present."""
-        if not self.accept("LIMIT"):
-            return False
-        self._row_count()
-        return True
+    def _set_operations(self, first: Node, *, only_intersect: bool = False) -> tuple[Node, Node]:
+        """Consume the blocks that are combined with `first`. Return the whole query and its last block."""
+        query = last = first
+        self._add_locks(first)
+        while word := self.accept_any(("INTERSECT",) if only_intersect else _SET_OPERATIONS):
+            is_distinct = self.accept_any(("ALL", "DISTINCT")) != "ALL"
+            right = last = _values_to_select(self._query_block())
+            self._add_locks(last)
+            if word != "INTERSECT" and self.symbol == "INTERSECT":
+                right, last = self._set_operations(right, only_intersect=True)
+                right = make_node(exp.Subquery, this=right)
+            left = _values_to_select(query)
+            query = make_node(_SET_OPERATIONS[word], this=left, distinct=is_distinct, expression=right)
+        return query, last
 
-    def _row_count(self) -> None:
-        if not self.accept_any((INTEGER, PARAMETER)):
-            self.name()  # A stored program's variable.
+    def add_where(self, owner: Node) -> None:
+        if self.accept("WHERE"):
+            owner.args["where"] = make_node(exp.Where, this=self.expression())
 
-    def _query_block(self) -> None:
+    def add_order_and_limit(self, owner: Node) -> None:
+        if self.symbol == "ORDER":
+            owner.args["order"] = self.order_by()
+        if self.accept("LIMIT"):
+            owner.args["limit"] = make_node(exp.Limit, expression=self._row_count())
+
+    def _add_offset(self, query: Node) -> None:
+        if (limit := query.args.get("limit")) and (word := self.accept_any((",", "OFFSET"))):
+            offset = self._row_count()
+            if word == ",":
+                offset, limit.args["expression"] = limit.expression, offset
+            query.args["offset"] = make_node(exp.Offset, expression=offset)
+
+    def _row_count(self) -> Node:
+        """Consume a number, or a stored program's variable."""
+        return make_column([self.name()]) if self.is_name else self.literal(INTEGER, PARAMETER)
+
+    def _query_block(self) -> Node:
         if self.symbol == "(":
-            self.subquery()
-        elif self.accept("TABLE"):
-            self.dotted_name(2)
-        elif self.accept("VALUES"):
-            self.comma_list(self.row)
+            return make_node(exp.Subquery, this=self.enclosed_query())
+        if self.accept("TABLE"):
+            return _select_all(self.table_name())
+        if not self.accept("VALUES"):
+            return self._select()
+        if self.position == 1 and self.symbol != "ROW":  # Only a nested VALUES may omit the word.
+            self.refuse()
+        return self.rows()
+
+    def rows(self) -> Node:
+        return make_node(exp.Values, expressions=self.comma_list(self._row))
+
+    def _row(self) -> Node:
+        if self.symbol == "ROW":
+            values = [make_call(self.advance(), self.enclosed_list(self.value, allow_empty=True))]
         else:
-            self._select()
+            values = self.enclosed_list(self.row_value, allow_empty=True)
+        return make_node(exp.Tuple, expressions=values)
 
-    def row(self) -> None:
-        self.accept("ROW")
-        self.enclosed_list(self.value, allow_empty=True)
+    def row_value(self) -> Node:
+        """Consume an expression, or DEFAULT as a keyword."""
+        return exp.Var(this="DEFAULT") if self.peek() != "(" and self.accept("DEFAULT") else self.expression()
 
-    def value(self) -> None:
-        """Consume an expression or DEFAULT."""
-        if self.peek() == "(" or not self.accept("DEFAULT"):
-            self.expression()
+    def value(self) -> Node:
+        """Consume an expression, or DEFAULT as a column."""
+        is_default = self.symbol == "DEFAULT" and self.peek() != "("
+        return make_column([make_identifier(self.advance())]) if is_default else self.expression()
 
-    def _select(self) -> None:
+    def _select(self) -> Node:
         self.expect("SELECT")
-        while self.symbol in SELECT_MODIFIERS:
-            self.advance()
-        if not self.accept("*") or self.accept(","):
-            self.comma_list(self._select_item)
-        self._into()
-        if self.accept("FROM") and not self.accept("DUAL"):
-            self.comma_list(self.joined_tables)
-        self.where()
+        distinct, modifiers = self._select_modifiers()
+        items: list[Node] = [exp.Star()] if self.accept("*") else []
+        if not items or self.accept(","):
+            items += self.comma_list(self.select_item)
+        select = make_node(exp.Select, distinct=distinct, expressions=items, limit=None, operation_modifiers=modifiers)
+        self._add_into(select)
+        if self.accept("FROM"):
+            is_dual = self.symbol == "DUAL"
+            first = make_node(exp.Table, this=make_identifier(self.advance())) if is_dual else self.table()
+            select.args["from_"] = make_node(exp.From, this=first)
+            if not is_dual:
+                self.add_joins(select)
+        self.add_where(select)
         if self.accept("GROUP", "BY"):
-            self.comma_list(self.sort_term)
+            select.args["group"] = group = make_node(exp.Group, expressions=self.comma_list(self.group_term))
             if self.peek() == "ROLLUP":
                 self.expect("WITH", "ROLLUP")
+                group.args["rollup"] = [exp.Rollup()]
         if self.accept("HAVING"):
-            self.expression()
+            select.args["having"] = make_node(exp.Having, this=self.expression())
         if self.accept("WINDOW"):
-            self.comma_list(self._named_window)
+            select.args["windows"] = self.comma_list(self._named_window)
+        return select
 
-    def where(self) -> None:
-        if self.accept("WHERE"):
-            self.expression()
+    def _select_modifiers(self) -> tuple[Node | None, list[Node] | None]:
+        """Consume the words after SELECT. Return the node of DISTINCT, and those of the other modifiers."""
+        distinct, has_all, others = None, False, list[Node]()
+        while word := self.accept_any(SELECT_MODIFIERS):
+            if word == "ALL":
+                has_all = True
+            elif word in ("DISTINCT", "DISTINCTROW"):
+                distinct = exp.Distinct()
+            else:
+                others.append(exp.Var(this=word))
+            if distinct and has_all:
+                self.refuse()
+        return distinct, others or None
 
-    def _named_window(self) -> None:
-        self.name()
+    def _named_window(self) -> Node:
+        name = self.name()
         self.expect("AS")
-        self.window()
+        return self.window(name)
 
-    def _select_item(self) -> None:
-        if self.peek() == "." and (self.peek(2) == "*" or (self.peek(3), self.peek(4)) == (".", "*")):
-            self.dotted_name(2)
+    def select_item(self) -> Node:
+        if self.peek() == "." and (self.peek(2) == "*" or (self.peek(3) == "." and self.peek(4) == "*")):
+            parts = self.dotted_name(2)
             self.expect(".", "*")
-            return
-        self.expression()
-        if self.symbol == "AS" and self.peek() == STRING:
-            self.advance()
-        if not self.accept(STRING):
-            self.alias()
+            return make_column([*parts, exp.Star()])
+        item = self.expression()
+        if self.symbol == ",":
+            return item
+        if self.symbol == STRING or (self.peek() == STRING and self.accept("AS")):
+            return self.string_alias(item)
+        return make_node(exp.Alias, this=item, alias=name) if (name := self.alias()) else item
 
-    def alias(self) -> bool:
-        """Consume an optional alias. Return True if it was present."""
-        if self.accept("AS") or (self.is_name and (self.symbol != "WINDOW" or self.peek(2) != "AS")):
-            self.name()
-            return True
-        return False
-
-    def _into(self) -> None:
+    def _add_into(self, query: Node) -> None:
         if self.accept("INTO"):
-            self.comma_list(lambda: self.variable() if self.symbol in (VARIABLE, "@") else self.name())
+            if self.into is not None:
+                self.refuse()
+            targets = self.comma_list(lambda: self.variable() if self.symbol in (VARIABLE, "@") else self.name())
+            # The tree has room for one target. If one is not a user variable, the planner must see it to refuse it.
+            shown = next((target for target in targets if not isinstance(target, exp.Parameter)), targets[0])
+            if not isinstance(shown, exp.Parameter) and (len(targets) > 1 or "from_" in query.args):
+                self.refuse()
+            query.args["into"] = make_node(exp.Into, this=make_node(exp.Table, this=shown))
+            self.into = query, targets
 
-    def _locks(self) -> None:
+    def _add_locks(self, query: Node) -> None:
         while self.symbol in ("FOR", "LOCK"):
+            lock = make_node(exp.Lock, update=False)
             if not self.accept("LOCK", "IN", "SHARE", "MODE"):
                 self.advance()
-                self.expect_any(("UPDATE", "SHARE"))
+                lock.args["update"] = self.expect_any(("UPDATE", "SHARE")) == "UPDATE"
                 if self.accept("OF"):
-                    self.comma_list(self.dotted_name)
-            if not self.accept("NOWAIT") and not self.accept("WAIT", INTEGER):
-                self.accept("SKIP", "LOCKED")
-
-    def joined_tables(self) -> None:
-        self._table()
-        self._joins()
-
-    def _joins(self) -> None:
-        #: For each join that has no condition yet, whether it requires one. Joins nest: ``a JOIN b JOIN c ON x ON y``.
-        open_joins: list[bool] = []
-        while True:
-            if self.symbol in _JOINS:
-                natural, outer = self.accept("NATURAL"), self.accept_any(("LEFT", "RIGHT"))
-                if natural or outer or not self.accept("STRAIGHT_JOIN"):
-                    self.accept_any(("OUTER",) if outer else ("INNER",) if natural else ("INNER", "CROSS"))
-                    self.expect("JOIN")
-                self._table()
-                open_joins += [] if natural else [outer]
-            elif open_joins and (self.peek(), self.peek(2)) != ("DUPLICATE", "KEY") and self.accept("ON"):
-                self.expression()
-                open_joins.pop()
-            elif open_joins and self.accept("USING"):
-                self.enclosed_list(self.name)
-                open_joins.pop()
-            else:
-                self.require(not any(open_joins))
-                return
-
-    def _table(self) -> bool:
-        """Consume a table factor. Return True for an unaliased parenthesized query, which may start a longer query."""
-        if self.peek() == "(":
-            if self.accept("JSON_TABLE"):
-                self._json_table()
-                return False
-            self.accept("LATERAL")
-        if not self.accept("("):
-            self.dotted_name(2)
-            self.partitions()
-            self.alias()
-            self._index_hints()
-            return False
-        is_query = self.is_query or self.symbol == "VALUES"
-        if is_query:
-            self.query()
-        elif is_query := self._table():
-            self.rest_of_query()
-        else:
-            self._joins()
-            if self.accept(","):
-                self.comma_list(self.joined_tables)
-        self.expect(")")
-        if is_query and self.alias():
-            self.column_names()
-            return False
-        return is_query
-
-    def _json_table(self) -> None:
-        self.expect("(")
-        self.expression()
-        self.expect(",")
-        self._json_columns()
-        self.expect(")")
-        self.alias()
-
-    def _json_columns(self) -> None:
-        self.expect(STRING, "COLUMNS")
-        self.enclosed_list(self._json_column)
-
-    def _json_column(self) -> None:
-        if self.peek() in ("PATH", STRING) and self.accept("NESTED"):
-            self.accept("PATH")
-            self._json_columns()
-            return
-        self.name()
-        if self.accept("FOR", "ORDINALITY"):
-            return
-        self.require(is_word(self.symbol) and self.symbol not in ("EXISTS", "PATH"))
-        while self.symbol not in ("EXISTS", "PATH"):  # Skip the type, which the parser validates.
-            self.require(self.symbol == "(" or is_word(self.symbol))
-            if self.symbol == "(":
-                self.enclosed_list(lambda: self.expect(INTEGER))
-            else:
-                self.advance()
-        self.accept("EXISTS")
-        self.expect("PATH", STRING)
-        while self.accept("DEFAULT", STRING) or self.accept_any(("NULL", "ERROR")):
-            self.expect("ON")
-            self.expect_any(("EMPTY", "ERROR"))
-
-    def partitions(self) -> None:
-        if self.accept("PARTITION"):
-            self.enclosed_list(self.name)
-
-    def _index_hints(self) -> None:
-        while (hint := self.symbol) in ("USE", "FORCE", "IGNORE"):
-            self.advance()
-            self.expect_any(("INDEX", "KEY"))
-            if self.accept("FOR") and not self.accept("JOIN"):
-                self.expect_any(("ORDER", "GROUP"))
-                self.expect("BY")
-            self.enclosed_list(self._index_name, allow_empty=hint == "USE")
-
-    def _index_name(self) -> None:
-        if not self.accept("PRIMARY"):
-            self.name()
+                    lock.args["expressions"] = self.comma_list(lambda: self.table_name(3))
+            if self.accept("NOWAIT"):
+                lock.args["wait"] = True
+            elif self.accept("WAIT"):
+                lock.args["wait"] = self.literal(INTEGER)
+            elif self.accept("SKIP", "LOCKED"):
+                lock.args["wait"] = False
+            query.args.setdefault("locks", []).append(lock)

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, cast
+from typing import Any
 
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF, read_literal_list
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -60,24 +60,6 @@ def may_have_lists(statement: Statement) -> bool:
 def _has_lists(statement: Statement) -> bool:
     """Return True if the tokenizer produced a list parameter (see `tokens/literal_lists.py`)."""
     return any([kind[0] == "*" for kind, _ in statement.literals.values()])
-
-
-def expand_lists(statement: Statement) -> tuple[list[str], Literals]:
-    """Return the statement's tokens and literals, with list parameters expanded into individual literals."""
-    tokens: list[str] = []
-    literals: Literals = {}
-    for index, token in enumerate(statement.tokens):
-        kind, value = statement.literals.get(index, ("", None))
-        if kind[:1] != "*":
-            if kind:
-                literals[len(tokens)] = (kind, value)
-            tokens.append(token)
-            continue
-        for item in cast("tuple[Any, ...]", value):
-            literals[len(tokens)] = (kind[1], item)
-            tokens += (f"'{item}'" if kind == "*s" else str(item), ",")
-        tokens.pop()
-    return tokens, literals
 
 
 class TokenRewriter:

@@ -82,9 +82,16 @@ class Statement:
 
 
 def split(
-    sql: str, *, ansi_quotes: bool = False, backslash: bool = True, starts: list[int] | None = None
+    sql: str,
+    *,
+    ansi_quotes: bool = False,
+    backslash: bool = True,
+    starts: list[int] | None = None,
+    reads_lists: bool = True,
 ) -> list[Statement]:
     """Return the non-empty statements in `sql`. `starts` receives the token offsets of the first statement.
+
+    With `reads_lists`, the literals of a long IN list become one token.
 
     Raises:
         MySQLError: 1064 for an unterminated string, identifier or comment.
@@ -144,7 +151,7 @@ def split(
         if len(tokens) > MAX_TOKENS and current.type not in ("INSERT", "REPLACE"):
             raise too_many_tokens()
         if tokens and tokens[-1] == "(" and text[0] in "'0123456789" and not has_invalid and _opens_in_list(current):
-            run = try_read_list(sql, start)
+            run = try_read_list(sql, start) if reads_lists else None
             if run is not None:
                 list_kind, values, offset = run
                 current.literals[len(tokens)] = (list_kind, values)
@@ -156,7 +163,7 @@ def split(
                 continue
             if not tokens:
                 current.type = text.partition(".")[0].upper()
-            # sqlglot would read an identifier like 1e as a number.
+            # The grammar would read an identifier like 1e as a number.
             tokens.append(f"`{text}`" if text[0].isdigit() else text)
         elif kind == "ident" and text[0] == '"':
             tokens.append("`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")

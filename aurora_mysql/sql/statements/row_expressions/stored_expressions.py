@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import sqlglot
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.sql.bind.operations.literals import literal_bytes
 from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.result import Value
 
 
 def parse_stored_expression(text: str) -> exp.Expression:
-    tree = sqlglot.parse_one(f"SELECT {text}", dialect="mysql")
+    tree = parse_one_mysql(f"SELECT {text}")
     allow_old_syntax(tree)
     node: exp.Expression = tree.expressions[0]
     return node.pop()

@@ -19,8 +19,8 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.named_locks import session_owner
 from aurora_mysql.sql.context.required_privileges import INVOKER, ContextPrivileges, Privilege, SecurityContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.parser import list_table_names
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.parse.trees import list_table_names
 
 #: (database, table, READ or WRITE)
 TableLockRequest = tuple[str, str, str]

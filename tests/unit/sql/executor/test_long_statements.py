@@ -178,14 +178,14 @@ def test_long_views_and_literals_are_processed_off_the_event_loop(monkeypatch: p
     here, long_ones = threading.get_ident(), []
 
     def watched(function):
-        def call(text, *others):
+        def call(text, *others, **options):
             if len(text) > 5_000:
                 long_ones.append(threading.get_ident() != here)
-            return function(text, *others)
+            return function(text, *others, **options)
 
         return call
 
-    monkeypatch.setattr(parser, "_parse", watched(parser._parse))
+    monkeypatch.setattr(parser, "split", watched(parser.split))
     monkeypatch.setattr(keys, "_compute_unicode_key", watched(keys._compute_unicode_key))
 
     async def work(session: Session) -> None:

@@ -57,8 +57,7 @@ def test_long_in_list_is_read_as_one_literal(listed: list[int | str], comma: str
     statement = split(sql)[0]
     assert [kind for kind, _ in statement.literals.values()] == ["i", "*s" if isinstance(listed[0], str) else "*i", "i"]
     assert parameterize(statement).params == [1, tuple(listed), 2]
-    single = parameterize(statement).without_lists
-    assert single is not None and single().params == [1, *listed, 2]
+    assert [value for _, value in split(sql, reads_lists=False)[0].literals.values()] == [1, *listed, 2]
     assert parameterize(split(sql.replace("SELECT 1", "INSERT INTO u SELECT 1"))[0]).params == [1, tuple(listed), 2]
 
 

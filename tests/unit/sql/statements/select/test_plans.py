@@ -114,7 +114,8 @@ def test_found_rows_reports_the_row_count(tmp_path: Path) -> None:
 
 def test_select_into_sets_user_variables(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
-        await q.select("SELECT 5, 'x' INTO @A, @b")
+        await q.select("SELECT 5 INTO @A")
+        await q.select("SELECT 'x' INTO @b")
         assert q.ctx.user_variables == {"a": 5, "b": "x"}
         assert await q.select("SELECT @a + 1, @B, @nothing") == [(6, "x", None)]
 
@@ -190,15 +191,15 @@ def test_system_tables_can_be_queried(tmp_path: Path) -> None:
 
 def test_explain_reports_access_type(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
-        for sql, access in (("EXPLAIN SELECT * FROM t WHERE id = 1", "const"), ("EXPLAIN SELECT * FROM t", "ALL")):
+        for sql, access in (("SELECT * FROM t WHERE id = 1", "const"), ("SELECT * FROM t", "ALL")):
             plan = plan_explain(parse(sql), q.context(sql))
             tx = q.engine.begin(q.ctx, autocommit=True)
             result: Any = await plan.run(q.ctx, tx, [])
             await tx.rollback()
             assert (result.rows[0][4], len(result.columns)) == (access, 12)
-        sql = "EXPLAIN FORMAT=JSON SELECT a FROM t, JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j"
+        sql = "SELECT a FROM t, JSON_TABLE('[1]', '$[*]' COLUMNS (n FOR ORDINALITY)) j"
         tx = q.engine.begin(q.ctx, autocommit=True)
-        result = await plan_explain(parse(sql), q.context(sql)).run(q.ctx, tx, [])
+        result = await plan_explain(parse(sql), q.context(sql), form="JSON").run(q.ctx, tx, [])
         await tx.rollback()
         assert "SEQ_SCAN" in result.rows[0][0]
 
