@@ -148,7 +148,7 @@ class ColumnConversion(BoundExpr):
     target: str
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class DuckDBCall(tree.Expr):
     """The row form of one `node` that DuckDB computes. The operands are the node's `SuppliedValue`s."""
 

@@ -1,4 +1,4 @@
-"""The bound tree of a query. It defines the order of its rows completely, so both executors return the same one."""
+"""The row form of a query. It defines the order of its rows completely, so both executors return the same one."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from aurora_mysql.sql.bound_tree.tree import (
 )
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class UnsupportedQuery(Query):
     """Only DuckDB can run the query."""
 
@@ -25,7 +25,7 @@ class UnsupportedQuery(Query):
 UNSUPPORTED_QUERY = UnsupportedQuery()
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class DerivedSource(Source):
     """A view, a derived table or a CTE. `readers` has the aliases of the sources that read the same CTE."""
 
@@ -35,7 +35,7 @@ class DerivedSource(Source):
     is_view: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class SuppliedSource(Source):
     """Rows that Python returns for `arguments`: those of a system table, or of another query.
 
@@ -49,14 +49,14 @@ class SuppliedSource(Source):
     is_batched: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class CurrentRow(Source):
     """One row that a set operation compares, or from which a step of a recursive CTE derives more."""
 
     width: int
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Join:
     """With `is_outer`, a row of `left` that has no match gets NULLs. With `is_straight`, `left` is read first."""
 
@@ -67,7 +67,7 @@ class Join:
     is_straight: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Groups:
     """GROUP BY, or without keys the one group of a query with aggregates. Other columns are those of the first row."""
 
@@ -76,7 +76,7 @@ class Groups:
     is_rollup: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Select(Query):
     """The clauses in the order in which they apply. Rows enter them in `input_order`, and every clause keeps the order
     of the rows that it considers equal. `input_order` is empty where no order can matter."""
@@ -103,7 +103,7 @@ class Select(Query):
         yield from (*(self.groups.aggregates if self.groups else ()), *self.having, *self.windows, *self.items)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class SetOperation(Query):
     """UNION, INTERSECT or EXCEPT of branches with the same types. `keys` compare a `row`; UNION ALL has none."""
 
@@ -114,7 +114,7 @@ class SetOperation(Query):
     keys: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Recursion(Query):
     """A recursive CTE. The `steps` run for each `row` of the result. `keys` compare a `new_row` for UNION DISTINCT."""
 

@@ -1,6 +1,7 @@
-"""The bound tree of an expression: every name is resolved, every node has a type, and every conversion is explicit.
+"""The row form of an expression (see `BoundExpr.row_form`), in which every conversion is explicit.
 
-Nodes are compared by identity. A node that occurs twice in a tree stands for the same value.
+Nodes are compared by identity. A node that occurs twice in a tree stands for the same value. Nodes never change, but
+their classes are not frozen, because a frozen dataclass is much slower to create.
 """
 
 from __future__ import annotations
@@ -51,49 +52,49 @@ class RestartInDuckDB(Exception):
     """A `PythonFunction` has met a value with which only DuckDB can run the statement."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Source:
     """Something that a FROM clause reads. Its subclasses are here and in `query_tree`."""
 
     alias: str
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class TableSource(Source):
     table: Table
     #: The lower-case names of the indexes that hints exclude.
     ignored_indexes: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Query:
     """The base class of the queries in `query_tree`."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Expr:
     type: SqlType
     operands: tuple[Expr, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Unsupported(Expr):
     """Only DuckDB can compute the expression, as a part of the whole query."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Constant(Expr):
     value: Value
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Parameter(Expr):
     """A literal of the statement, which may differ in each execution."""
 
     index: int
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class ColumnRef(Expr):
     """A column as it is stored, so a TIMESTAMP is in UTC."""
 
@@ -101,17 +102,17 @@ class ColumnRef(Expr):
     position: int
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Relabel(Expr):
     """The operand's value under another type."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class DateString(Relabel):
     """A string from date arithmetic, which as a number is the digits of the date."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class BranchValue(Relabel):
     """A DECIMAL with the texts of `BranchText`. A conversion to a string takes one of them instead of the operand."""
 
@@ -119,7 +120,7 @@ class BranchValue(Relabel):
     stored: Expr
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Call(Expr):
     """A function of the row executor. `fallback` computes it for unusual arguments; without one, DuckDB takes over."""
 
@@ -127,24 +128,24 @@ class Call(Expr):
     fallback: PythonFunction | None = None
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Cast(Call):
     """A conversion. That of a literal happens once, before any row is read."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class LocalTime(Call):
     """A TIMESTAMP in the session's time zone."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class PrefixMatch(Call):
     """LIKE with a pattern whose start an index in `collation` can find."""
 
     collation: str | None
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class PythonCall(Expr):
     """A call that `is_stateful` has an effect on later rows, or depends on that of earlier ones."""
 
@@ -153,22 +154,22 @@ class PythonCall(Expr):
     is_stateful: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class RoundedVariable(Call):
     """A user variable that was an integer when the statement began, and may have gained a fraction."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class CurrentTime(Expr):
     """The statement's start time in UTC, with the fractional digits of its type."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Random(Expr):
     """RAND() without a seed."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class CollationKey(Expr):
     """A value that is equal for equal strings, and with `is_sorted` also sorts like them."""
 
@@ -176,7 +177,7 @@ class CollationKey(Expr):
     is_sorted: bool
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Comparison(Expr):
     """Compares two numbers, two dates, two times or two strings. Only character strings have a `collation`."""
 
@@ -184,7 +185,7 @@ class Comparison(Expr):
     collation: str | None = None
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class InList(Expr):
     """Tests whether the first operand equals one of the others, or one of the list in the parameter `list_index`."""
 
@@ -192,47 +193,47 @@ class InList(Expr):
     list_index: int | None = None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class And(Expr):
     """Evaluates its conditions in order, up to the first false one."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Or(Expr):
     """Evaluates its conditions in order, up to the first true one."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Case(Expr):
     """Has pairs of a condition and a result, and then the default."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Coalesce(Expr):
     """Evaluates its operands in order, up to the first that is not NULL."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Let(Expr):
     """Evaluates all operands but the last once, for their occurrences in the last one, which is the result."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Subquery(Expr):
     query: Query
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Exists(Subquery):
     """Tests whether the query has a row."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Scalar(Subquery):
     """The first column of the query's only row, or NULL. Several rows are an error."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class InQuery(Expr):
     """IN with a subquery. The operands are its result, and a cheaper test that is false where that result is NULL.
 
@@ -244,7 +245,7 @@ class InQuery(Expr):
     collation: str | None
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class TextSearch(Expr):
     """Prepares the search of a full-text index for its operand. `refusal` raises the error of an invalid one."""
 
@@ -254,7 +255,7 @@ class TextSearch(Expr):
     refusal: PythonFunction
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Relevance(Expr):
     """Ranks a row. Its operands are a `TextSearch` and the indexed columns."""
 
@@ -271,7 +272,7 @@ class IndexLookup(NamedTuple):
     value: Expr
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Indexable(Expr):
     """The value of its operand, which is 0 or NULL for the rows that one of `lookups` doesn't find."""
 
@@ -286,12 +287,12 @@ class OrderTerm(NamedTuple):
     descends: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(slots=True, eq=False)
 class Block:
     """Identifies the SELECT whose groups or windows compute a value."""
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class Aggregate(Expr):
     """Aggregates its operand. `function` is an `AggregateFunction` of `core/native/src/exec/plan.rs`."""
 
@@ -301,7 +302,7 @@ class Aggregate(Expr):
     order: tuple[OrderTerm, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class RollupKey(Expr):
     """The value of a key of WITH ROLLUP. With `is_flag`, 1 in the rows that total over this key, else 0."""
 
@@ -314,7 +315,7 @@ class RollupKey(Expr):
 FrameBound = str | int | Expr
 
 
-@dataclass(frozen=True, slots=True, eq=False, kw_only=True)
+@dataclass(slots=True, eq=False, kw_only=True)
 class WindowCall(Expr):
     """A window function with its operands, or else an `aggregate` over the frame."""
 

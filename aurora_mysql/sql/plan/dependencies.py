@@ -26,15 +26,10 @@ class Dependencies:
 
     def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None) -> None:
         self.replaced = replaced or {}
-        self._known: dict[Expr | Query, Inputs] = {node: self.find(column) for node, column in self.replaced.items()}
+        self._known: dict[Expr | Query, Inputs] = {node: self._of_expr(one) for node, one in self.replaced.items()}
 
     def find(self, node: Expr | Query) -> Inputs:
         """Return the inputs of a node from outside itself."""
-        if isinstance(node, ColumnRef):
-            node = self.replaced.get(node, node)
-            return frozenset(((node.source, node.position),))
-        if isinstance(node, tree.Constant | tree.Parameter):
-            return self._known.get(node, _NONE)
         inputs = self._known.get(node)
         if inputs is None:
             inputs = self._known[node] = self._of_expr(node) if isinstance(node, Expr) else self._of_query(node)
@@ -49,6 +44,10 @@ class Dependencies:
         return inputs
 
     def _of_expr(self, expr: Expr) -> Inputs:
+        if isinstance(expr, ColumnRef):
+            return frozenset(((expr.source, expr.position),))
+        if isinstance(expr, (tree.Constant, tree.Parameter)):
+            return _NONE
         inputs = self.find_all(list_parts(expr))
         if isinstance(expr, tree.Aggregate | tree.WindowCall | tree.RollupKey):
             return inputs | {(expr.block, 0)}

@@ -83,6 +83,8 @@ class BlockPlan:
 
     def count_sorted(self, terms: Sequence[OrderTerm]) -> int:
         """Return by how many of the first `terms` the loops return their rows sorted."""
+        if not terms:
+            return 0
         columns = [(find_column(term.value, self.merged), term.descends) for term in terms]
         at, settled, finished = 0, set[tuple[Source, int]](), set[Source]()
 
@@ -204,7 +206,7 @@ class _LoopOrderer:
         searchable = [*nest.conditions, *self._list_implied(nest.conditions)]
         result.filters = self._take_ready(untested, pending, is_last=not members)
         while members:
-            ready = [member for member in members if self._can_start(member, pending)] or members[:1]
+            ready = [one for one in members if len(members) > 1 and self._can_start(one, pending)] or members[:1]
             planned = [(*self._plan_member(member, searchable, untested, pending), member) for member in ready]
             _, search, member = max(planned, key=lambda choice: choice[0])
             members.remove(member)
@@ -223,16 +225,18 @@ class _LoopOrderer:
         return result
 
     def _find_owners(self, node: Expr | Query) -> frozenset[object]:
-        if node not in self._owners:
-            self._owners[node] = frozenset(owner for owner, _ in self._dependencies.find_all((node,), self._merged))
-        return self._owners[node]
+        if (owners := self._owners.get(node)) is None:
+            owners = self._owners[node] = frozenset(dict(self._dependencies.find_all((node,), self._merged)))
+        return owners
 
     def _is_known(self, node: Expr | Query, pending: Collection[Source]) -> bool:
         owners = self._find_owners(node)
         return VOLATILE[0] not in owners and owners.isdisjoint(pending)
 
     def _take_ready(self, untested: list[Expr], pending: Collection[Source], *, is_last: bool) -> list[Expr]:
-        ready = dict.fromkeys(one for one in untested if is_last or self._is_known(one, pending))
+        if not untested:
+            return []
+        ready = dict.fromkeys([one for one in untested if is_last or self._is_known(one, pending)])
         untested[:] = [condition for condition in untested if condition not in ready]
         return list(ready)
 
@@ -261,12 +265,14 @@ class _LoopOrderer:
             if column is None or column[0] is not member:
                 break
             columns.append((column[1], descends))
-        wanted_order = replace(self._wanted_order, order=columns)
+        wanted_order = WantedOrder(columns, self._wanted_order.is_limited, self._wanted_order.for_groups)
         conditions = [one for one in searchable if member in self._find_owners(one)]
         search = choose_search(member, *finder.list_alternatives(conditions), count, wanted_order)
+        if len(pending) == 1:
+            return (1,), search
         rank, is_narrow = rank_search(search, count, wanted_order), search.is_narrow
         # A table that no other table helps to search would be scanned again and again in an inner loop.
-        is_always_scanned = not is_narrow and len(pending) > 1 and not self._can_search_last(member, conditions)
+        is_always_scanned = not is_narrow and not self._can_search_last(member, conditions)
         return (
             4 if search.is_one_row else 3 if is_narrow else 1,
             *rank[4:6],

@@ -31,7 +31,7 @@ _ROLES: dict[str, tuple[Role, Role]] = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Restriction:
     """Limits a column. It is "equal" to one of `values`, of the first column of `query`, or of a list parameter.
 
@@ -131,7 +131,6 @@ class RestrictionFinder:
         return options
 
     def _restrict(self, expr: Expr, condition: Expr) -> Iterator[Restriction]:
-        yield from self._list_lookups(expr)
         if isinstance(expr, tree.Comparison) and expr.operator in _ROLES:
             left, right = expr.operands
             for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
@@ -150,6 +149,8 @@ class RestrictionFinder:
         elif isinstance(expr, tree.PrefixMatch):
             prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode={"string": "like_prefix"})
             yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
+        else:
+            yield from self._list_lookups(expr)
 
     def _list_lookups(self, expr: Expr, *guard: Expr) -> Iterator[Restriction]:
         expr = resolve(expr, self._merged)
@@ -178,7 +179,8 @@ class RestrictionFinder:
         if not all(map(self._is_known, template.values if template.query is None else (template.query,))):
             return
         if column is local or is_null_test:
-            yield replace(template, position=column.position)
+            template.position = column.position
+            yield template
         elif template.is_one_value and template.role != "null_safe":
             bounds: tuple[tuple[Role, str], ...] = (("low", "earliest_utc"), ("high", "latest_utc"))
             for role, opcode in bounds:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import islice
 
 from aurora_mysql.catalog.model import ColumnType, Table
@@ -18,7 +18,7 @@ _COARSE_TYPES = ("tinyint", "bit", "enum", "set")
 _MAX_CODE_CHARS = 30
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
 class Range:
     """Gives the first columns of an index, and limits the next one."""
 
@@ -27,16 +27,13 @@ class Range:
     high: Restriction | None = None
     starts_with: Restriction | None = None
 
-    @property
-    def restrictions(self) -> list[Restriction]:
-        return [*self.prefix, *filter(None, (self.low, self.high, self.starts_with))]
-
-    @property
-    def is_narrow(self) -> bool:
-        return bool(self.starts_with or (self.low and self.high)) or any(one.role == "equal" for one in self.prefix)
+    def __post_init__(self) -> None:
+        self.restrictions = [*self.prefix, *filter(None, (self.low, self.high, self.starts_with))]
+        self.roles = [one.role for one in self.prefix]
+        self.is_narrow = bool(self.starts_with or (self.low and self.high)) or "equal" in self.roles
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class InvertedScan:
     """Finds the rows with some terms, and with the values of `prefix` in the columns that follow the term."""
 
@@ -49,7 +46,7 @@ class InvertedScan:
         return self.terms.lookup is not None and self.terms.lookup.terms == "words"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class WantedOrder:
     """The order in which a query wants a table's rows. `is_limited` means that it may stop after a few.
 
@@ -61,7 +58,7 @@ class WantedOrder:
     for_groups: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass
 class Search:
     """Reads ranges of one index, or the union of ranges of several in the order of the primary key."""
 
@@ -75,25 +72,21 @@ class Search:
     #: If there are any, `scans` has the whole primary key, of which only the rows that one of these finds are read.
     inverted: tuple[InvertedScan, ...] = ()
 
-    @property
-    def index(self) -> TableIndex:
-        return self.scans[0][0]
-
-    @property
-    def only_range(self) -> Range | None:
-        return self.scans[0][1][0] if len(self.scans) == len(self.scans[0][1]) == 1 else None
-
-    @property
-    def ranges(self) -> list[Range]:
-        return [one for _, ranges in self.scans for one in ranges]
-
-    @property
-    def is_restricted(self) -> bool:
-        return bool(self.inverted) or all(one.restrictions for one in self.ranges)
-
-    @property
-    def is_narrow(self) -> bool:
-        return bool(self.inverted) or all(one.is_narrow for one in self.ranges)
+    def __post_init__(self) -> None:
+        self.index, self.ranges = self.scans[0][0], list[Range]()
+        self.is_restricted = self.is_narrow = True
+        #: Each combination of the searched values names at most one row.
+        self.has_unique_keys = True
+        for index, ranges in self.scans:
+            self.ranges += ranges
+            for one in ranges:
+                self.is_restricted &= bool(self.inverted or one.restrictions)
+                self.is_narrow &= bool(self.inverted or one.is_narrow)
+                self.has_unique_keys &= index.is_unique and one.roles[: index.declared].count("equal") == index.declared
+        self.only_range = self.ranges[0] if len(self.ranges) == 1 else None
+        #: The columns in which all rows are equal.
+        self.fixed = {one.position for one in self.only_range.prefix if one.is_one_value} if self.only_range else set()
+        self.is_one_row = self.has_unique_keys and self.fixed.issuperset(self.index.positions[: self.index.declared])
 
     @property
     def index_names(self) -> list[str]:
@@ -103,25 +96,6 @@ class Search:
     def list_restrictions(self) -> Iterator[Restriction]:
         yield from (one for each in self.ranges for one in each.restrictions)
         yield from (one for each in self.inverted for one in (each.terms, *each.prefix))
-
-    @property
-    def has_unique_keys(self) -> bool:
-        """True if each combination of the searched values names at most one row."""
-        return all(
-            index.is_unique and sum(one.role == "equal" for one in each.prefix[: index.declared]) == index.declared
-            for index, ranges in self.scans
-            for each in ranges
-        )
-
-    @property
-    def fixed(self) -> frozenset[int]:
-        """The columns in which all rows are equal."""
-        prefix = () if self.only_range is None else self.only_range.prefix
-        return frozenset(one.position for one in prefix if one.is_one_value)
-
-    @property
-    def is_one_row(self) -> bool:
-        return self.has_unique_keys and self.fixed.issuperset(self.index.positions[: self.index.declared])
 
     def list_order(self) -> list[tuple[int, bool]]:
         """Return the order in which InnoDB would read the rows."""
@@ -165,21 +139,28 @@ def choose_search(
     """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
     table, known = source.table, describe_indexes(source.table)
     indexes = [index for index in known.ordered if index.name.lower() not in source.ignored_indexes]
-    searches = [Search(table, ((index, (_match(index, common),)),)) for index in indexes]
+    useful = {one.position for one in common}.union([position for position, _ in wanted_order.order[:1]])
+    searches = [Search(table, ((one, (_match(one, common),)),)) for one in indexes if one.positions[0] in useful]
     if alternatives:
         searches += _list_unions(table, indexes, [[*common, *more] for more in alternatives])
-    searches += _list_inverted(source, common, alternatives)
+    if known.inverted:
+        searches += _list_inverted(source, common, alternatives)
     usable = tuple(dict.fromkeys(name for one in searches if one.is_restricted for name in one.index_names))
-    searches = [_apply_order(search, wanted_order) for search in searches]
+    for search in searches:
+        _apply_order(search, wanted_order)
     may_scan = wanted_order.is_limited or wanted_order.for_groups
     searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
-    searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
-    best = max(searches, key=lambda search: rank_search(search, condition_count, wanted_order))
+    if not any([one.is_narrow for one in searches]):
+        searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
+    best = searches[0]
+    if len(searches) > 1:
+        best = max(searches, key=lambda search: rank_search(search, condition_count, wanted_order))
+    best.usable = usable
     if not best.is_ordered:
-        best = replace(best, backwards=bool(order := best.list_order()) and all(descends for _, descends in order))
+        best.backwards = bool(order := best.list_order()) and all(descends for _, descends in order)
     if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
-        best = replace(best, scans=((known.key, best.scans[0][1]),))
-    return replace(best, usable=usable)
+        best.index, best.scans = known.key, ((known.key, best.scans[0][1]),)
+    return best
 
 
 def rank_search(search: Search, condition_count: int, wanted_order: WantedOrder) -> tuple[float, ...]:
@@ -267,14 +248,13 @@ def _list_inverted(source: TableSource, common: Alternative, alternatives: Seque
         yield Search(source.table, ((known.ordered[0], (Range(),)),), inverted=scans)
 
 
-def _apply_order(search: Search, wanted_order: WantedOrder) -> Search:
+def _apply_order(search: Search, wanted_order: WantedOrder) -> None:
     if not wanted_order.order or len(search.scans) > 1:
-        return search
+        return
     fixed = search.fixed
     wanted = [pair for pair in wanted_order.order if pair[0] not in fixed]
     first = next((position for position in search.index.positions if position not in fixed), None)
     if not wanted or first is None:
-        return replace(search, is_ordered=True)
-    if wanted[0][0] != first or not has_stored_order(search.table, first):
-        return search
-    return replace(search, is_ordered=True, backwards=wanted[0][1])
+        search.is_ordered = True
+    elif wanted[0][0] == first and has_stored_order(search.table, first):
+        search.is_ordered, search.backwards = True, wanted[0][1]

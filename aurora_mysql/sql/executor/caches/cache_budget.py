@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any, Generic, Protocol, TypeVar
 
-from aurora_mysql.catalog.model import Catalog, Column, Table
+from aurora_mysql.catalog.model import Catalog, Column, ColumnType, Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery
 from aurora_mysql.sql.context.plan import Plan
@@ -21,6 +21,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.registry import Function
 from aurora_mysql.sql.parse.column_names import ColumnNameTemplates, Spelling
 from aurora_mysql.sql.parse.trees import Node, detach_node
+from aurora_mysql.sql.plan.indexes import TableIndex
 
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
@@ -36,12 +37,14 @@ _SHARED = (
     InstanceServices,
     Table,
     Column,
+    ColumnType,
+    TableIndex,
     Function,
     Catalog,
     SessionContext,
     SessionSettings,
 )
-_CONSTANTS = frozenset((type, bool, types.NoneType))
+_LEAVES = frozenset((str, int, bool, types.NoneType))
 #: Measuring a plan stops after this many objects.
 _MAX_OBJECTS = 500_000
 #: An entry larger than 1/N of a generation is not cached, because it would evict many others.
@@ -177,26 +180,23 @@ def detach_and_measure(plan: object, pinned: Collection[int], services: Instance
     `pinned`. The members of `services` are skipped: they lead to the whole instance, including other plans' literals.
     """
     seen = {id(plan), *map(id, vars(services).values())}
-    pending: list[Any] = [plan]
-    size_bytes = 0
-    while pending and len(seen) < _MAX_OBJECTS:
-        obj = pending.pop()
-        kind = type(obj)
-        if issubclass(kind, Node):
-            detach_node(obj, pinned)
-        for referent in obj.__closure__ or () if kind is types.FunctionType else gc.get_referents(obj):
-            kind = type(referent)
-            if kind in _CONSTANTS or (key := id(referent)) in seen:
-                continue
-            seen.add(key)
-            if kind is str or kind is int:
-                size_bytes += referent.__sizeof__()  # This is much faster than sys.getsizeof.
+    level, size_bytes = gc.get_referents(plan), 0
+    while level and len(seen) < _MAX_OBJECTS:
+        found = dict(zip(map(id, level), level, strict=True))
+        new, owners = found.keys() - seen, list[Any]()
+        seen |= new
+        for obj in map(found.__getitem__, new):
+            kind = obj.__class__
+            if kind in _LEAVES:
+                size_bytes += obj.__sizeof__()  # This is much faster than sys.getsizeof.
             elif kind is DeferredQuery:
-                size_bytes += referent.size_bytes
-            elif not _is_shared(referent.__class__):
-                size_bytes += sys.getsizeof(referent)
-                if gc.is_tracked(referent):
-                    pending.append(referent)
+                size_bytes += obj.size_bytes
+            elif not _is_shared(kind):
+                size_bytes += sys.getsizeof(obj)
+                if isinstance(obj, Node):
+                    detach_node(obj, pinned)
+                owners.append(obj.__closure__ if kind is types.FunctionType else obj)
+        level = gc.get_referents(*filter(gc.is_tracked, owners))
     return size_bytes
 
 

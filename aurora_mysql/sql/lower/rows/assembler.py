@@ -6,6 +6,7 @@ import json
 import zoneinfo
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from datetime import tzinfo
 from functools import cache, partial
 from importlib import resources
@@ -30,6 +31,20 @@ Buffer = int
 MAX_INSTRUCTIONS = 20_000
 RESULT: Buffer = 0
 _BYTES_PER_CHAR = 4
+
+
+@dataclass(slots=True)
+class _Skippable:
+    """A context manager that is cheaper than a generator, because a program has dozens of them."""
+
+    code: list[Data]
+    end: Label
+
+    def __enter__(self) -> Label:
+        return self.end
+
+    def __exit__(self, *_: object) -> None:
+        self.code.append(self.end)
 
 
 class Assembler:
@@ -75,12 +90,9 @@ class Assembler:
         self._code.append(label)
         return label
 
-    @contextmanager
-    def skippable(self) -> Iterator[Label]:
+    def skippable(self) -> _Skippable:
         """Provide a label that is placed after the block's instructions."""
-        end = self.make_label()
-        yield end
-        self.place(end)
+        return _Skippable(self._code, next(self._labels))
 
     @contextmanager
     def once(self) -> Iterator[None]:
