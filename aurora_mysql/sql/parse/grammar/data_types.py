@@ -18,7 +18,7 @@ _CAST_TYPES = {
     **dict.fromkeys(word_set("MULTIPOINT MULTILINESTRING MULTIPOLYGON"), 0),
 }
 #: sqlglot's type for each name of one or two words.
-_TYPES = {
+TYPES = {
     words: exp.DType[token.name]
     for words, token in MySQL.Tokenizer.KEYWORDS.items()
     if token in MySQL.Parser.TYPE_TOKENS and token.name in exp.DType.__members__
@@ -42,7 +42,7 @@ def _parse_size(cursor: GrammarCursor) -> Node:
 
 def parse_cast_type(cursor: GrammarCursor) -> Node:
     name = cursor.expect_any(_CAST_TYPES)
-    if name not in _TYPES:
+    if name not in TYPES:
         return exp.DataType(this=exp.DType.USERDEFINED, kind=cursor.tokens[cursor.position - 1].strip("`"))
     if name in ("SIGNED", "UNSIGNED"):
         cursor.accept_any(("INT", "INTEGER"))
@@ -55,7 +55,7 @@ def parse_cast_type(cursor: GrammarCursor) -> Node:
             sizes.append(_parse_size(cursor))
         cursor.expect(")")
     # The presence of `nested` distinguishes a cast with a character set from CONVERT ... USING.
-    node = make_node(exp.DataType, this=_TYPES[name], expressions=sizes, nested=False)
+    node = make_node(exp.DataType, this=TYPES[name], expressions=sizes, nested=False)
     if "CHAR" in name:
         if charset := accept_charset(cursor):
             node.args.update(this=exp.DType.CHARACTER_SET, kind=charset)
@@ -72,9 +72,9 @@ def parse_column_type(cursor: GrammarCursor) -> Node:
     """Consume the type of a column of JSON_TABLE, up to its character set."""
     cursor.require(is_word(cursor.symbol) and cursor.symbol not in ("EXISTS", "PATH"))
     name = cursor.advance().upper()
-    if f"{name} {cursor.symbol}" in _TYPES:
+    if f"{name} {cursor.symbol}" in TYPES:
         name += " " + cursor.advance().upper()
-    kind = _TYPES.get(name)
+    kind = TYPES.get(name)
     sizes = cursor.enclosed_list(lambda: _parse_size(cursor)) if cursor.symbol == "(" else []
     if kind is not None and cursor.accept("UNSIGNED"):
         kind = exp.DType.__members__.get("U" + kind.name)

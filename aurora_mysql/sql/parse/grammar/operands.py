@@ -21,6 +21,7 @@ from aurora_mysql.sql.parse.grammar.cursor import (
     is_word,
     make_identifier,
 )
+from aurora_mysql.sql.parse.grammar.data_types import TYPES
 from aurora_mysql.sql.parse.grammar.operators import ARITHMETIC, LEVELS
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS, INTERVAL_UNITS, word_set
 from aurora_mysql.sql.parse.trees import Node, make_node
@@ -106,7 +107,21 @@ class OperandGrammar(GrammarCursor, ABC):
         if following in (STRING, BYTES, PARAMETER) and (symbol in _TYPED_LITERALS or symbol[0] == "_"):
             return self._prefixed_literal()
         self.require(self.is_name or symbol in BARE_FUNCTIONS)
+        if following == STRING and symbol in TYPES:
+            return self._column_or_cast()
         return make_node(exp.Column, this=make_identifier(self.advance()))
+
+    def _column_or_cast(self) -> Node:
+        """Consume a type's name that a string follows. MySQL reads a column and its alias, as in ``year 'Year'``.
+
+        Earlier releases read a cast. It remains one if there is no table, or if the string begins like a number.
+        """
+        kind, column = TYPES[self.symbol], make_column([make_identifier(self.advance())])
+        text = self._literals.get(self.position)
+        value = self.tokens[self.position][1:] if text is None else self.pin(text).name
+        if "FROM" in self._symbols and not value.lstrip("-")[:1].isdigit():
+            return column
+        return make_node(exp.Cast, this=self.literal(STRING), to=exp.DataType(this=kind, nested=False))
 
     def column(self) -> Node:
         return make_column(self.dotted_name())

@@ -136,3 +136,17 @@ def test_stored_text_may_have_syntax_that_clients_may_not_send(stored: str, stan
 def test_into_lists_its_variables_in_the_root() -> None:
     tree, _ = parse("SELECT 1, 2, 3 FROM t INTO @A, @`b c`, @'d'")
     assert (tree.meta["into"], tree.find(exp.Into)) == (["a", "b c", "d"], None)
+
+
+@pytest.mark.parametrize(
+    ("sql", "kind"),
+    [
+        ("SELECT DATETIME '2020-01-02 03:04:05' FROM t", exp.Cast),
+        ("SELECT text 'a'", exp.Cast),
+        ("SELECT year 'Year' FROM t", exp.Alias),
+    ],
+)
+def test_type_name_before_a_string_is_a_cast_or_a_column(sql: str, kind: type) -> None:
+    tree, pinned = parse(sql)
+    assert (type(tree.expressions[0]), pinned) == (kind, {0})
+    assert type(parse_one_mysql(sql).expressions[0]) is kind
