@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
-from aurora_mysql.sql.functions.registry import builtin, declare, special, unbounded_length
+from aurora_mysql.sql.functions.registry import builtin, declare, special
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -90,7 +90,8 @@ def json_unquote(value: str) -> str:
 
 
 declare("json_value", arity=2, returns=JSON_STRING, pins=slice(1, 2))
-special(WITH_CLAUSES, max_length=unbounded_length)
+# MySQL reports 512 characters, but here a longer value is not cut.
+special(WITH_CLAUSES, max_length=lambda lengths, _: max(512, 6 * sum(lengths)))
 
 
 @udf("my_json_only_match", ["VARCHAR", "VARCHAR"], "VARCHAR")
