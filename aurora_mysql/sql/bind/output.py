@@ -8,7 +8,7 @@ from dataclasses import replace
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.metadata.columns import set_union_origin
+from aurora_mysql.sql.bind.metadata import set_union_origin
 from aurora_mysql.sql.bind.row_forms.conversions import to_displayed
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
@@ -98,9 +98,7 @@ def list_column_names(alias: exp.Expression, query: BoundQuery) -> list[str]:
 
 def make_relation(query: BoundQuery, alias: str, names: Sequence[str], source: tree.Source) -> Relation:
     """Return the relation of a CTE, whose columns have the `names`."""
-    columns = [
-        RelationColumn(name, c.type, max_chars=c.max_chars) for name, c in zip(names, query.columns, strict=True)
-    ]
+    columns = [RelationColumn(name, c.type, computed_by=c.origin) for name, c in zip(names, query.columns, strict=True)]
     for text_position, position in enumerate(query.shown_texts, len(columns)):
         columns[position].text_position = text_position
     relation = Relation(alias, "", columns, materialized=query.materialized, source=source)
@@ -114,7 +112,7 @@ def make_derived_table(query: BoundQuery, alias: str, names: Sequence[str], *, i
     for column, output in zip(relation.columns, query.columns, strict=True):
         if (origin := output.origin) is not None:
             is_materialized = origin.is_materialized or query.materialized
-            column.max_chars = replace(
+            column.computed_by = replace(
                 origin, nullable=output.nullable, is_complete=True, is_materialized=is_materialized
             )
             column.merged_from = None if is_materialized else origin.source

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from enum import Enum, auto
 from typing import Any, NamedTuple
@@ -12,10 +12,15 @@ from aurora_mysql.sql.bound_tree import query_tree, tree
 from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping
-from aurora_mysql.sql.bound_tree.origins import ColumnOrigin
-from aurora_mysql.sql.bound_tree.relations import DeterminedOutputs, Relation, RelationColumn, unbounded_chars
+from aurora_mysql.sql.bound_tree.relations import (
+    ColumnOrigin,
+    DeterminedOutputs,
+    Relation,
+    RelationColumn,
+)
 from aurora_mysql.sql.result import ResultColumn
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.lengths import Lengths
+from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 
 
 @dataclass(slots=True)
@@ -41,12 +46,11 @@ class OutputColumn:
     computed: bool = False
     #: When an ENUM value from here is stored, its string is used instead of its index.
     drops_enum_index: bool = False
-    #: Returns the maximum length of the values. For a select item it is a `ColumnOrigin`.
-    max_chars: Callable[[], int] = unbounded_chars
+    origin: ColumnOrigin | None = None
 
-    @property
-    def origin(self) -> ColumnOrigin | None:
-        return self.max_chars if isinstance(self.max_chars, ColumnOrigin) else None
+    def max_chars(self) -> int:
+        """Return the maximum length of the values, with the literals that the query was planned with."""
+        return UNBOUNDED_CHARS if self.origin is None else Lengths().chars(self.origin.value)
 
     def needs_padding(self, target: OutputColumn) -> bool:
         """Return True if the values of this column of a branch may be shorter than the BINARY column `target`."""

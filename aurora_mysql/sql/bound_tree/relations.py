@@ -11,15 +11,26 @@ from aurora_mysql.sql.context.required_privileges import Privilege, SecurityCont
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.result import ResultColumn
-from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
+from aurora_mysql.sql.type_rules.lengths import TrimmedItem
+from aurora_mysql.sql.type_rules.types import SqlType
 
 #: Takes positions of a query's output columns, and those of the columns known not to be NULL. Returns the positions
 #: that the former determine (see `functional_dependencies`).
 DeterminedOutputs = Callable[[frozenset[int], frozenset[int]], frozenset[int]]
 
 
-def unbounded_chars() -> int:
-    return UNBOUNDED_CHARS
+@dataclass(slots=True)
+class ColumnOrigin:
+    """How a query computes one of its columns, which decides the column's metadata."""
+
+    value: TrimmedItem
+    nullable: bool
+    #: Set if the query is a derived table or a view. The column of a CTE may also get values from its recursive part.
+    is_complete: bool = False
+    #: The table column that is selected unchanged.
+    source: tuple[Column, Table] | None = None
+    #: MySQL would read the column from a temporary table.
+    is_materialized: bool = False
 
 
 @dataclass(slots=True, eq=False)
@@ -33,8 +44,8 @@ class RelationColumn:
     relation: Relation | None = None
     #: For a view's column, its metadata as clients see it.
     result_column: ResultColumn | None = None
-    #: Returns the maximum length of the values in characters.
-    max_chars: Callable[[], int] = unbounded_chars
+    #: For the column of a view, derived table or CTE, its select item.
+    computed_by: ColumnOrigin | None = None
     #: Its position in the relation.
     position: int = 0
     #: The table column that it selects unchanged, if MySQL merges its view or derived table.

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bind.statement import StatementBinder

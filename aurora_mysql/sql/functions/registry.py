@@ -31,6 +31,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import Implicit, Parameter
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.lengths import LengthRule
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
 from aurora_mysql.sql.type_rules.types import UNBOUNDED_CHARS, SqlType
 from aurora_mysql.sql.udf.registry import udf
@@ -55,9 +56,6 @@ class Volatility(enum.IntEnum):
 
 #: Derives the result type from the arguments.
 ReturnRule = Callable[[Sequence[Typed]], SqlType]
-#: Derives the maximum result length in characters from the maximum length of each argument and from the value of each
-#: argument that is an integer literal (`UNBOUNDED_CHARS` for the others).
-LengthRule = Callable[[Sequence[int], Sequence[int]], int]
 
 _Rule = TypeVar("_Rule")
 

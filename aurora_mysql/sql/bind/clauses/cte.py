@@ -75,7 +75,7 @@ def _bind_recursion(
         columns.append(OutputColumn(column_name, t))
         if column.type.kind == "string":
             context.pin_literals(seed)
-            columns[-1].max_chars = column.max_chars
+            columns[-1].origin = column.origin
     steps, is_distinct = list[BoundQuery](), any(part.args.get("distinct") for part in parts)
     query = BoundRecursion(columns, UNSUPPORTED_QUERY, first, steps, is_distinct, bool(body.args.get("distinct")))
     query.limit, query.offset = (bind_limit(context, body.args.get(clause)) for clause in ("limit", "offset"))

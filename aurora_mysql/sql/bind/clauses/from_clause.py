@@ -15,7 +15,7 @@ from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.index_hints import list_ignored_indexes
-from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.output import list_column_names, make_derived_table
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare

@@ -8,7 +8,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
 from aurora_mysql.sql.bind.columns import bind_column, read_branch_text
 from aurora_mysql.sql.bind.grouped_values import check_grouping
-from aurora_mysql.sql.bind.metadata.columns import set_origin
+from aurora_mysql.sql.bind.metadata import set_origin
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, describe_item
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.scope import Entry, Scope, record_column_read

@@ -10,7 +10,7 @@ from aurora_mysql.catalog.values.text_format import format_fitted
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.clauses.order import apply_order_and_limit, order_by_row_number
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.metadata.columns import set_origin
+from aurora_mysql.sql.bind.metadata import set_origin
 from aurora_mysql.sql.bind.output import bind_item, describe_item, unify_columns
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.row_forms.conversions import convert, make_equality_key, to_double

@@ -22,7 +22,7 @@ from aurora_mysql.engine.transaction.write_input import collect_rows
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.access import privileges
-from aurora_mysql.sql.bind.metadata.columns import derive_stored_type
+from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bind.metadata.columns import define_result_column
+from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.output import EXACT
 from aurora_mysql.sql.bind.row_forms.single_node import describe_supplied
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE, OuterReads, StatefulStatement, refuse_form

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.catalog.model import Column, View
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.bind.metadata.columns import derive_stored_type
+from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges

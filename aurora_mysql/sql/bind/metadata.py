@@ -7,12 +7,10 @@ from dataclasses import replace
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bind.group_state import Grouping
-from aurora_mysql.sql.bind.metadata.definitions import ItemSizer, choose_column_type, define_column
-from aurora_mysql.sql.bind.metadata.items import ItemTrimmer, MeasuredValue
-from aurora_mysql.sql.bind.metadata.lengths import Lengths, measure_chars
+from aurora_mysql.sql.bind.trimmed_items import ItemTrimmer
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.origins import ColumnOrigin
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
+from aurora_mysql.sql.bound_tree.relations import ColumnOrigin
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import (
@@ -27,6 +25,8 @@ from aurora_mysql.sql.result_types import (
     table_column,
 )
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.lengths import Lengths, TrimmedItem
+from aurora_mysql.sql.type_rules.result_columns import ItemSizer, choose_column_type, define_column
 
 _TYPE_NULL, _TYPE_BLOB, _TYPE_STRING = 6, 252, 254
 #: The flags that a column loses in a temporary table.
@@ -40,23 +40,23 @@ def set_origin(out: OutputColumn, e: BoundExpr, group: Grouping | None, *, is_ma
     value, nullable = ItemTrimmer(has_null_rows=group is not None and (group.implicit or group.rollup)).trim(e)
     out.nullable = nullable or (group is not None and group.rollup and value.operation != "count")
     source = None if out.column is None or out.table is None else (out.column, out.table)
-    inner = e.origin.max_chars if e.origin is not None and value.operation == "derived" else None
-    if isinstance(inner, ColumnOrigin) and inner.is_complete:
+    inner = e.origin.computed_by if e.origin is not None and value.operation == "derived" else None
+    if inner is not None and inner.is_complete:
         source, is_materialized = inner.source, is_materialized or inner.is_materialized
         out.alias = e.origin.relation.alias
-    out.max_chars = ColumnOrigin(value, out.nullable, measure_chars, source=source, is_materialized=is_materialized)
+    out.origin = ColumnOrigin(value, out.nullable, source=source, is_materialized=is_materialized)
 
 
 def set_union_origin(plan_ctx: PlanContext, out: OutputColumn, sides: Sequence[OutputColumn]) -> None:
     """Record that the column `out` of a set operation gets the values of `sides`, and derive how they must fit it."""
-    t, items = out.type, list[BoundExpr]()
+    t, items = out.type, list[TrimmedItem]()
     for side in sides:
-        e = MeasuredValue("column", side.type, chars=side.max_chars()) if side.origin is None else side.origin.value
+        e = TrimmedItem("column", side.type) if side.origin is None else side.origin.value
         items += e.args if e.operation == "union" else [e]
     if len(items) > _MAX_UNION_ITEMS:
-        items = [max(items, key=measure_chars) if t.textual else BoundExpr("column", t)]
-    union, out.nullable = BoundExpr("union", t, items), any(side.nullable for side in sides)
-    out.max_chars = ColumnOrigin(union, out.nullable, measure_chars, is_materialized=True)
+        items = [max(items, key=Lengths().chars) if t.textual else TrimmedItem("column", t)]
+    union, out.nullable = TrimmedItem("union", t, items), any(side.nullable for side in sides)
+    out.origin = ColumnOrigin(union, out.nullable, is_materialized=True)
     has_float_text = t.kind == "string" and any(side.type.kind == "float" for side in sides)
     if t.kind == "binary" and t.declared is None:
         definition = define_result_column(out)
@@ -92,7 +92,9 @@ def _define_computed(out: OutputColumn) -> ResultColumn:
             result.sizer = ItemSizer(out.origin.value, out.type, frozenset(lengths.used_params))
     is_computed = out.computed or (out.origin is not None and out.origin.value.operation == "derived")
     result.flags |= (0 if out.nullable else NOT_NULL) | (BINARY if is_computed and out.type.numeric else 0)
-    return replace(result, members=()) if out.drops_enum_index else result
+    if out.drops_enum_index:
+        result.members = ()
+    return result
 
 
 def _define(out: OutputColumn) -> ResultColumn:

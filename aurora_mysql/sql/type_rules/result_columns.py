@@ -7,14 +7,6 @@ from dataclasses import dataclass, replace
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
-from aurora_mysql.sql.bind.metadata.lengths import (
-    CHOICES,
-    DATE_ARITHMETIC,
-    PASS_FIRST,
-    Lengths,
-    get_bytes_per_char,
-)
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.result_types import (
     BINARY,
@@ -28,6 +20,14 @@ from aurora_mysql.sql.result_types import (
     from_type,
 )
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.lengths import (
+    CHOICES,
+    DATE_ARITHMETIC,
+    PASS_FIRST,
+    Lengths,
+    TrimmedItem,
+    get_bytes_per_char,
+)
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer expression becomes a TEXT or a BLOB column, as in MySQL.
@@ -41,7 +41,7 @@ _UNBOUNDED_WIRE_CHARS = 1 << 24
 _MAX_LENGTH = 0xFFFFFFFF
 
 
-def _find_sources(e: BoundExpr) -> list[ColumnType] | None:
+def _find_sources(e: TrimmedItem) -> list[ColumnType] | None:
     """Return the declared types of the columns whose values `e` returns, or None if it may return anything else."""
     if e.type.kind == "null":
         return []
@@ -55,7 +55,7 @@ def _find_sources(e: BoundExpr) -> list[ColumnType] | None:
     return sources
 
 
-def _choose_base_type(e: BoundExpr, t: SqlType) -> ColumnType:
+def _choose_base_type(e: TrimmedItem, t: SqlType) -> ColumnType:
     """Return the type of `e` apart from its length. A choice between integer columns has the widest one's type."""
     sources = _find_sources(e) if t.kind in ("int", "uint") and e.operation != "derived" else None
     is_unsigned = t.kind == "uint"
@@ -69,7 +69,7 @@ def _choose_base_type(e: BoundExpr, t: SqlType) -> ColumnType:
     return ColumnType(name, unsigned=is_unsigned)
 
 
-def define_column(name: str, e: BoundExpr, t: SqlType, lengths: Lengths) -> ResultColumn:
+def define_column(name: str, e: TrimmedItem, t: SqlType, lengths: Lengths) -> ResultColumn:
     """Return the wire definition of a column of type `t` that `e` computes."""
     column = from_type(name, _choose_base_type(e, t))
     if column.type_code in (_BLOB, _VAR_STRING, _STRING) and t.kind != "null":
@@ -89,7 +89,7 @@ def define_column(name: str, e: BoundExpr, t: SqlType, lengths: Lengths) -> Resu
     return column
 
 
-def _set_string_length(column: ResultColumn, e: BoundExpr, t: SqlType, lengths: Lengths) -> None:
+def _set_string_length(column: ResultColumn, e: TrimmedItem, t: SqlType, lengths: Lengths) -> None:
     chars, width = lengths.chars(e), 4 if t.kind == "string" else 1
     size_bytes = chars * get_bytes_per_char(t)
     column.decimals = 0 if e.operation == "literal" and t.kind == "binary" else NOT_FIXED
@@ -123,7 +123,7 @@ def _set_string_length(column: ResultColumn, e: BoundExpr, t: SqlType, lengths: 
 class ItemSizer:
     """The `ColumnSizer` of a column of type `type` that `e` computes."""
 
-    e: BoundExpr
+    e: TrimmedItem
     type: SqlType
     param_indexes: frozenset[int]
 
@@ -134,7 +134,7 @@ class ItemSizer:
         return replace(column, type_code=sized.type_code, length_bytes=sized.length_bytes)
 
 
-def choose_column_type(e: BoundExpr | None, t: SqlType, chars: int) -> ColumnType:
+def choose_column_type(e: TrimmedItem | None, t: SqlType, chars: int) -> ColumnType:
     """Return the type of a table or view column for values of type `t` that have at most `chars` characters."""
     if t.kind == "null":
         return ColumnType("binary", 0)

@@ -1,17 +1,14 @@
-"""Derives the maximum length and the precision of a trimmed select item (see `items`) by MySQL's rules."""
+"""Derives the maximum length and the precision of a trimmed select item by MySQL's rules."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
-from aurora_mysql.sql.bind.metadata.items import MeasuredValue
-from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
-from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
@@ -75,9 +72,26 @@ def get_bytes_per_char(t: SqlType) -> int:
     return 4 if charset is None else charset.max_bytes
 
 
-def measure_chars(e: BoundExpr) -> int:
-    """Return the maximum length of `e` with the literals that it was planned with."""
-    return Lengths().chars(e)
+#: Derives the maximum result length in characters from the maximum length of each argument and from the value of each
+#: argument that is an integer literal (`UNBOUNDED_CHARS` for the others).
+LengthRule = Callable[[Sequence[int], Sequence[int]], int]
+
+
+@dataclass(slots=True, eq=False)
+class TrimmedItem:
+    """The parts of a bound expression on which its length depends. The first five fields are those of `BoundExpr`."""
+
+    operation: str
+    type: SqlType
+    args: Sequence[TrimmedItem] = ()
+    value: Any = MISSING
+    param_index: int | None = None
+    #: The maximum length, if the expression states it.
+    chars: int | None = None
+    #: The `max_length` of a function.
+    length_rule: int | LengthRule | None = UNBOUNDED_CHARS
+    #: The unit of EXTRACT.
+    unit: str = ""
 
 
 class Lengths:
@@ -88,9 +102,9 @@ class Lengths:
         #: The indexes of the literals that the results so far depend on.
         self.used_params: set[int] = set()
         #: A derived table's column may be used many times, at each of many levels.
-        self._derived: dict[tuple[BoundExpr, bool], int] = {}
+        self._derived: dict[tuple[TrimmedItem, bool], int] = {}
 
-    def chars(self, e: BoundExpr) -> int:
+    def chars(self, e: TrimmedItem) -> int:
         """Return the display length in characters, or in bytes for a binary string."""
         t = e.type
         if t.kind == "null":
@@ -111,7 +125,7 @@ class Lengths:
             return fixed if fixed is not None else self.precision(e) + (t.kind != "uint")
         return UNBOUNDED_CHARS if t.kind == "json" else display_length(types.result_type(t))
 
-    def precision(self, e: BoundExpr) -> int:
+    def precision(self, e: TrimmedItem) -> int:
         """Return the number of digits of `e` as an exact number."""
         t = e.type
         if t.temporal:
@@ -124,13 +138,13 @@ class Lengths:
             return max(1, fixed - (t.kind != "uint"))
         return max(1, _scale(e), min(self._compute_precision(e), _MAX_PRECISION))
 
-    def _value(self, e: BoundExpr) -> Any:
+    def _value(self, e: TrimmedItem) -> Any:
         if e.param_index is None:
             return e.value
         self.used_params.add(e.param_index)
         return e.value if self._values is None else self._values[e.param_index]
 
-    def _integer(self, e: BoundExpr) -> int | None:
+    def _integer(self, e: TrimmedItem) -> int | None:
         """Return the value of an integer literal, or None for any other node."""
         if e.operation == "neg":
             value = self._integer(e.args[0])
@@ -138,7 +152,7 @@ class Lengths:
         value = self._value(e) if e.operation == "literal" and e.type.integral else None
         return value if isinstance(value, int) else None
 
-    def _fixed_integer_chars(self, e: BoundExpr) -> int | None:
+    def _fixed_integer_chars(self, e: TrimmedItem) -> int | None:
         """Return the length of an integer if it doesn't depend on operands or on a declared type."""
         name = e.operation
         if name in _LONG_BOOLEANS:
@@ -149,11 +163,11 @@ class Lengths:
             return None
         if name in CHOICES or name in PASS_FIRST or e.type.declared is not None:
             return None
-        if isinstance(e, FunctionCall) and name == "extract":
-            return _EXTRACT_CHARS.get(e.keywords[0].lower())
+        if e.unit:
+            return _EXTRACT_CHARS.get(e.unit.lower())
         return _INTEGER_CHARS.get(name, _BIGINT_CHARS)
 
-    def _compute_precision(self, e: BoundExpr) -> int:
+    def _compute_precision(self, e: TrimmedItem) -> int:
         name, operands, scale, t = e.operation, e.args, _scale(e), e.type
         if name == "literal" and t.integral:
             value = self._value(e)
@@ -186,27 +200,27 @@ class Lengths:
             return bits or _INTEGER_DIGITS.get(t.declared.name, 20 if t.declared.unsigned else 19)
         return types.decimal_digits(t)[0] + scale
 
-    def _integer_digits(self, e: BoundExpr) -> int:
+    def _integer_digits(self, e: TrimmedItem) -> int:
         return self.precision(e) - _scale(e)
 
-    def _float_chars(self, e: BoundExpr) -> int:
-        if isinstance(e, BoundLiteral):
-            return len(str(e.written))
+    def _float_chars(self, e: TrimmedItem) -> int:
+        if e.operation == "literal" and e.chars is not None:
+            return e.chars
         if e.type.declared is not None:
             return display_length(e.type.declared)
         return 8 if e.operation == "pi" else 23
 
-    def _chars_in(self, e: BoundExpr, result: SqlType) -> int:
+    def _chars_in(self, e: TrimmedItem, result: SqlType) -> int:
         """Return the length of `e` as a part of a string of the type `result`."""
         if e.type.kind == "double" and e.type.declared is None:
             return 22
         return self.chars(e) * (get_bytes_per_char(e.type) if result.kind == "binary" else 1)
 
-    def _string_chars(self, e: BoundExpr) -> int:
+    def _string_chars(self, e: TrimmedItem) -> int:
         name, operands, t = e.operation, e.args, e.type
         if name == "literal":
             value = self._value(e)
-            if isinstance(e, MeasuredValue) and value is MISSING:
+            if e.chars is not None and value is MISSING:
                 return e.chars
             return len(value) if isinstance(value, str | bytes) else _BOUND_CHARS
         if (declared := t.declared) is not None:
@@ -214,7 +228,7 @@ class Lengths:
                 lengths = list(map(len, declared.values))
                 return max(lengths) if declared.name == "enum" else sum(lengths) + len(lengths) - 1
             return TEXT_BYTES.get(declared.name, UNBOUNDED_CHARS) if declared.length is None else declared.length
-        if isinstance(e, MeasuredValue):
+        if e.chars is not None:
             return e.chars
         if name in _STRING_CHARS:
             return _STRING_CHARS[name]
@@ -226,9 +240,7 @@ class Lengths:
             return max(self._chars_in(one, t) for one in (operands if name in CHOICES else operands[::2]))
         if name == "propertyeq":
             return self._chars_in(operands[-1], t)
-        if (function := FUNCTIONS.get(name)) is None:
-            return UNBOUNDED_CHARS
-        rule = function.max_length
+        rule = e.length_rule
         if isinstance(rule, int) and name != "sha2":
             return rule
         lengths = [self._chars_in(one, t) for one in operands] or [0]
@@ -239,7 +251,7 @@ class Lengths:
         counts = [self._integer(one) for one in operands]
         return rule(lengths, [UNBOUNDED_CHARS if count is None else max(count, 0) for count in counts])
 
-    def _call_chars(self, e: BoundExpr, lengths: Sequence[int]) -> int | None:
+    def _call_chars(self, e: TrimmedItem, lengths: Sequence[int]) -> int | None:
         """Return the length for a function whose rule needs more than a `LengthRule` gets, else None."""
         operands = e.args
         size_bytes = lengths[0] * get_bytes_per_char(operands[0].type) if operands else 0
@@ -286,6 +298,6 @@ class Lengths:
         return None
 
 
-def _scale(e: BoundExpr) -> int:
+def _scale(e: TrimmedItem) -> int:
     t = e.type
     return t.decimals if t.kind in ("decimal", "wide") else t.scale if t.temporal else 0

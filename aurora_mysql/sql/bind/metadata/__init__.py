@@ -1,1 +1,0 @@
-"""The lengths, precision and nullability that MySQL derives for the columns of a result."""

@@ -1,0 +1,92 @@
+"""Derives whether a select item may be NULL, and trims it to the nodes on which its length depends.
+
+A cached plan keeps the trimmed item, because ``CONCAT(name, 'x')`` and ``CONCAT(name, 'xyz')`` share a plan but not a
+length. The item must therefore not keep subqueries, long literals or the row forms of operations alive.
+"""
+
+from __future__ import annotations
+
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, BoundLiteral
+from aurora_mysql.sql.bound_tree.groups import BoundWindow, GroupConcat, GroupKey
+from aurora_mysql.sql.bound_tree.operators import BoundCase, BoundSubquery, MixedIn
+from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.functions.registry import FUNCTIONS
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.lengths import TrimmedItem
+from aurora_mysql.sql.type_rules.nullability import is_nullable
+from aurora_mysql.sql.type_rules.typed import MISSING
+
+_UNKNOWN = TrimmedItem("unknown", types.STRING)
+#: The most nodes of one select item that are kept. The length of the rest is unknown.
+_MAX_NODES = 256
+_MAX_LITERAL_CHARS = 256
+
+
+class ItemTrimmer:
+    """Trims one select item. With `has_null_rows`, any column may be NULL, as in a ROLLUP row."""
+
+    def __init__(self, *, has_null_rows: bool) -> None:
+        self._has_null_rows, self._remaining = has_null_rows, _MAX_NODES
+
+    def trim(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
+        """Return `e` without the parts that don't matter, and whether it may be NULL."""
+        self._remaining -= 1
+        if self._remaining < 0:
+            return _UNKNOWN, True
+        if e.origin is not None and e.operation in ("column", "grouped_column"):
+            return self._trim_column(e, e.origin)
+        if isinstance(e, BoundLiteral):
+            return _trim_literal(e), e.type.kind == "null"
+        if isinstance(e, GroupKey):
+            return self.trim(e.args[0])
+        if isinstance(e, GroupConcat):
+            return TrimmedItem(e.operation, e.type, chars=e.max_bytes), True
+        return _trim_subquery(e) if isinstance(e, BoundSubquery) else self._trim_operation(e)
+
+    def _trim_column(self, e: BoundExpr, column: RelationColumn) -> tuple[TrimmedItem, bool]:
+        """Trim a column. One that a query computes becomes the operation "derived" of that query's item."""
+        is_outer = self._has_null_rows or column.relation is None or column.relation.nullable
+        if (origin := column.computed_by) is not None:
+            return TrimmedItem(
+                "derived", e.type, (origin.value,)
+            ), is_outer or not origin.is_complete or origin.nullable
+        return TrimmedItem("column", e.type), is_outer or column.column is None or column.column.nullable
+
+    def _trim_operation(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
+        name, t = e.operation, e.type
+        operands = (
+            e.results if isinstance(e, BoundCase) else e.args[: e.width] if isinstance(e, BoundWindow) else e.args
+        )
+        if len(operands) > self._remaining:
+            return TrimmedItem(name if t.kind == "bool" else "unknown", t), True
+        args, nullables = zip(*map(self.trim, operands), strict=True) if operands else ((), ())
+        if isinstance(e, MixedIn):
+            return TrimmedItem(name, t), e.has_null or nullables[0] or args[0].type.temporal
+        item, function = TrimmedItem(name, t, args), FUNCTIONS.get(name)
+        if function is not None:
+            item.length_rule = function.max_length
+        if isinstance(e, BoundCast):
+            item.chars = e.length
+        elif isinstance(e, FunctionCall) and name == "extract":
+            item.unit = e.keywords[0]
+        return item, is_nullable(item, nullables, function is None or function.nullable)
+
+
+def _trim_literal(e: BoundLiteral) -> TrimmedItem:
+    item = TrimmedItem("literal", e.type, (), e.value, e.param_index)
+    if isinstance(e.value, str | bytes) and len(e.value) > _MAX_LITERAL_CHARS:
+        item.value, item.chars = MISSING, len(e.value)
+    elif e.type.kind in ("double", "float"):
+        item.chars = len(str(e.written))
+    return item
+
+
+def _trim_subquery(e: BoundSubquery) -> tuple[TrimmedItem, bool]:
+    if e.operation != "subquery":
+        return TrimmedItem(e.operation, e.type), e.operation != "exists"
+    if not isinstance(query := e.query, BoundSelect) or (origin := query.columns[0].origin) is None:
+        return TrimmedItem("unknown", e.type), True
+    may_be_empty = bool(query.sources or query.where or query.having or query.limit)
+    return TrimmedItem("subquery", e.type, (origin.value,)), origin.nullable or may_be_empty

@@ -1,0 +1,37 @@
+"""Decides whether the result of an operation may be NULL, as MySQL reports it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from aurora_mysql.sql.type_rules.lengths import TrimmedItem
+
+_ALWAYS_PRESENT = frozenset((
+    "is", "nullsafeeq", "exists", "count", "row_number", "rank", "dense_rank", "cume_dist", "percent_rank", "ntile",
+    "bit_and", "bit_or", "bit_xor", "isnull", "grouping", "field", "interval", "coercibility", "version", "rand",
+    "curdate", "curtime", "sysdate", "utc_date", "utc_time", "utc_timestamp", "connection_id", "row_count",
+    "found_rows", "uuid_short", "sleep",
+))  # fmt: skip
+#: Operations that are NULL only if an operand is.
+_STRICT = frozenset((
+    "add", "sub", "mul", "neg", "not", "and", "or", "xor", "eq", "neq", "lt", "lte", "gt", "gte", "between", "in",
+    "like", "regexp_like", "regexp_instr", "bitwiseand", "bitwiseor", "bitwisexor",
+    "bitwisenot", "bitwiseleftshift", "bitwiserightshift", "abs", "ceiling", "floor", "round", "truncate", "sign",
+    "degrees", "radians", "bit_count", "length", "bit_length", "char_length", "ascii", "ord", "crc32", "locate",
+    "instr", "strcmp", "find_in_set", "period_add", "period_diff", "greatest", "least", "any_value", "case",
+    "last_insert_id",
+))  # fmt: skip
+
+
+def is_nullable(e: TrimmedItem, nullables: Sequence[bool], rule: bool | Callable[[Sequence[bool]], bool]) -> bool:
+    """Return True if `e` may be NULL. `nullables` says that of its operands, and `rule` is a function's own."""
+    name, t, operands = e.operation, e.type, e.args
+    if name in _ALWAYS_PRESENT:
+        return False
+    if name in _STRICT or (name == "cast" and t.numeric and not t.is_year):
+        # A string that is compared with a date, or chosen instead of one, may fail to convert.
+        mixes_dates = any(one.type.temporal for one in operands) and any(one.type.textual for one in operands)
+        return any(nullables) or (mixes_dates and name != "case" and t.kind != "double")
+    if name in ("collate", "introducer"):
+        return nullables[0] or t.kind not in ("binary", operands[0].type.kind)
+    return rule(nullables) if callable(rule) else rule
