@@ -6,8 +6,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.group_state import Grouping
-from aurora_mysql.sql.bind.scope import Scope, display_name
+from aurora_mysql.sql.bind.scope import Grouping, Scope, display_name
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import GroupedColumn
 from aurora_mysql.sql.bound_tree.relations import RelationColumn

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.catalog.model import ColumnType
-from aurora_mysql.sql.bind.group_state import Grouping
+from aurora_mysql.sql.bind.scope import Grouping
 from aurora_mysql.sql.bind.trimmed_items import ItemTrimmer
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.queries import OutputColumn

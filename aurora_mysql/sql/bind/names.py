@@ -1,9 +1,10 @@
-"""Resolves the name of a column or a select alias in the scopes of a query and of those that enclose it."""
+"""Resolves the names of columns in nested scopes, and the integers that stand for select items."""
 
 from __future__ import annotations
 
 from sqlglot import exp
 
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.column_names import unparenthesized_name
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope, record_column_read
@@ -40,3 +41,21 @@ def find_column(context: BindContext, node: exp.Column, scope: Scope) -> tuple[R
             return column, current
         current = None if current.barrier else current.parent
     return None
+
+
+def is_bound_value(context: BindContext, node: exp.Expression) -> bool:
+    """Return True if `node` has replaced a ``?``, which is a constant in ORDER BY and GROUP BY, not a position."""
+    return isinstance(node, exp.Literal) and node.meta.get("param") in context.plan_ctx.placeholders
+
+
+def position_of(context: BindContext, node: exp.Expression, count: int, clause: str) -> int | None:
+    """Return the 0-based select item that an integer literal refers to, or None. Raises 1054 if it is out of range."""
+    if not isinstance(node, exp.Literal) or node.is_string or not str(node.this).isdigit():
+        return None
+    if is_bound_value(context, node):
+        return None
+    context.pin_literals(node)
+    number = int(node.this)
+    if not 1 <= number <= count:
+        raise mysql_error(1054, node.this, clause)
+    return number - 1

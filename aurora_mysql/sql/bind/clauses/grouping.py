@@ -11,13 +11,11 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.clauses.functional_dependencies import Dependences
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.group_state import Grouping
 from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
-from aurora_mysql.sql.bind.names import find_owner
-from aurora_mysql.sql.bind.positions import is_bound_value, position_of
+from aurora_mysql.sql.bind.names import find_owner, is_bound_value, position_of
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import make_group_term, to_displayed
-from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey

@@ -10,8 +10,8 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.clauses.grouping import only_full_group_by
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.names import position_of
 from aurora_mysql.sql.bind.output import COUNTED_LIMITS, make_derived_table
-from aurora_mysql.sql.bind.positions import position_of
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.row_forms.conversions import make_order_term
 from aurora_mysql.sql.bind.scope import Scope

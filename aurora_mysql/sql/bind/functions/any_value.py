@@ -5,9 +5,8 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.sql.bind.functions.calls import binds_syntax
-from aurora_mysql.sql.bind.group_state import Grouping
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window

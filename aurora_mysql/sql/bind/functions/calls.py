@@ -42,7 +42,7 @@ BindRule = Callable[[Binder, FunctionCall], BoundExpr | None]
 RowRule = Callable[[BindContext, FunctionCall], Expr]
 
 binds_syntax = Rules[SyntaxRule]()
-binds = Rules[BindRule]()
+binds_call = Rules[BindRule]()
 row_rule = Rules[RowRule]()
 
 #: MySQL's grammar knows the arguments of these functions, so a wrong number of them is a syntax error.
@@ -99,7 +99,7 @@ def bind_call(binder: Binder, function: Function, args: Sequence[BoundExpr], nam
     if (pins := function.pins) is not None:
         for arg in args[pins] if isinstance(pins, slice) else pins(args):
             context.pin(arg)
-    if (rule := binds.get(e.operation)) is not None and (replacement := rule(binder, e)) is not None:
+    if (rule := binds_call.get(e.operation)) is not None and (replacement := rule(binder, e)) is not None:
         return replacement
     if e.type.kind == "binary" and (callable(function.returns) or function.passes_argument):
         e.is_implicit = any(map(is_implicit_binary, args))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.operations.branches import bind_coalesce, unify_branches
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
@@ -24,12 +24,12 @@ def forward_argument(e: FunctionCall, arg: BoundExpr) -> FunctionCall:
     return FunctionCall(e.operation, arg.type, e.args, keywords=e.keywords, **facts)
 
 
-binds("name_const")(lambda _, e: forward_argument(e, e.args[1]))
-binds("coalesce", "ifnull")(lambda binder, e: bind_coalesce(binder, e.operation, e.args))
+binds_call("name_const")(lambda _, e: forward_argument(e, e.args[1]))
+binds_call("coalesce", "ifnull")(lambda binder, e: bind_coalesce(binder, e.operation, e.args))
 row_rule("isnull")(lambda _, e: is_null(e.values[0]))
 
 
-@binds("nullif")
+@binds_call("nullif")
 def _bind_nullif(binder: Binder, e: FunctionCall) -> None:
     check_comparison(binder.context, "=", e.args[0], e.args[1])
     e.type = e.args[0].type.without_declaration()
@@ -41,7 +41,7 @@ def _build_nullif(context: BindContext, e: FunctionCall) -> Expr:
     return share([value], tree.Case(e.type, (is_equal, constant(None), convert(value, e.type))))
 
 
-@binds("greatest", "least")
+@binds_call("greatest", "least")
 def _bind_extreme(binder: Binder, e: FunctionCall) -> None:
     """The keyword is the type in which the arguments are compared. There is none if one of them is NULL."""
     kinds = {arg.type.kind for arg in e.args}

@@ -10,7 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds, binds_syntax, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import to_int
@@ -37,7 +37,7 @@ def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> Boun
     return result
 
 
-@binds(*SESSION_VALUES)
+@binds_call(*SESSION_VALUES)
 def _bind_value(binder: Binder, e: FunctionCall) -> BoundExpr:
     reader, is_system_constant = SESSION_VALUES[e.operation]
     result = _bind_read(e, reader(binder.context.plan_ctx))
@@ -56,7 +56,7 @@ async def _store_for_row(_: Any, ctx: SessionContext, values: list[int | None]) 
     return values[0]
 
 
-@binds("last_insert_id")
+@binds_call("last_insert_id")
 def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """With an argument, the function returns it and stores it as if it had been generated."""
     if not e.args:
@@ -84,7 +84,7 @@ async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
     return 0
 
 
-@binds("sleep")
+@binds_call("sleep")
 def _bind_sleep(binder: Binder, e: FunctionCall) -> None:
     seconds = e.args[0].constant
     if not e.args[0].is_literal or isinstance(seconds, bytes):
@@ -97,7 +97,7 @@ def _bind_sleep(binder: Binder, e: FunctionCall) -> None:
     binder.context.sleeps.append(float(seconds))
 
 
-@binds(*SESSION_CALLS)
+@binds_call(*SESSION_CALLS)
 def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """The call runs once before the query, unless its arguments read rows."""
     context, function = binder.context, partial(SESSION_CALLS[e.operation], binder.context.plan_ctx.services)
@@ -125,12 +125,12 @@ def _bind_default(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExp
     return FunctionCall("default", reference.type, (value,), row_form=tree.Unsupported(reference.type))
 
 
-@binds("roles_graphml")
+@binds_call("roles_graphml")
 def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
     raise unsupported("ROLES_GRAPHML")
 
 
-@binds("values")
+@binds_call("values")
 def _refuse_values(_: Binder, __: FunctionCall) -> None:
     """Refuse VALUES() outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
     raise mysql_error(1064, "", 1)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.functions.control_flow import forward_argument
 from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, to_operands
 from aurora_mysql.sql.bind.protocols import Binder
@@ -18,7 +18,7 @@ from aurora_mysql.sql.type_rules.numbers import derive_number_type
 
 #: No number has a digit this far from its point.
 _MAX_PLACES = 400
-binds("mod")(lambda binder, e: bind_remainder(binder, *e.args))
+binds_call("mod")(lambda binder, e: bind_remainder(binder, *e.args))
 
 
 def _try_forward_integer(e: FunctionCall) -> BoundExpr | None:
@@ -26,11 +26,11 @@ def _try_forward_integer(e: FunctionCall) -> BoundExpr | None:
     return forward_argument(e, e.args[0]) if e.type.integral and e.type == e.args[0].type else None
 
 
-binds("ceiling", "floor")(lambda _, e: _try_forward_integer(e))
-binds("abs")(lambda _, e: _try_forward_integer(e) if e.type.kind == "uint" else None)
+binds_call("ceiling", "floor")(lambda _, e: _try_forward_integer(e))
+binds_call("abs")(lambda _, e: _try_forward_integer(e) if e.type.kind == "uint" else None)
 
 
-@binds("round", "truncate")
+@binds_call("round", "truncate")
 def _bind_rounding(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """The keyword is the number of places if that is constant. It reduces a DECIMAL's scale, and never raises it."""
     t = derive_number_type(e.args[0])

@@ -11,7 +11,7 @@ from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import has_plain_ascii
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds, binds_syntax, convert_arguments, make_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, convert_arguments, make_call, row_rule
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import compare
@@ -68,7 +68,7 @@ def _build_search(context: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
 
 
-binds("field")(lambda binder, e: check_mix(binder.context.settings, e.args, "field"))
+binds_call("field")(lambda binder, e: check_mix(binder.context.settings, e.args, "field"))
 
 
 @row_rule("field")
@@ -80,7 +80,7 @@ def _build_field(context: BindContext, e: FunctionCall) -> Expr:
     return share(e.values[:1], tree.Case(e.type, (*branches, constant(0))))
 
 
-@binds("strcmp")
+@binds_call("strcmp")
 def _check_strcmp(binder: Binder, e: FunctionCall) -> None:
     """Refuse a mix of conflicting collations, also beside a number or a date."""
     if not any(arg.type.kind == "binary" for arg in e.args) and not is_binary_operation(e.args):
@@ -94,7 +94,7 @@ def _build_strcmp(context: BindContext, e: FunctionCall) -> Expr:
     return share(e.values, call(e.type, make_opcode("arithmetic", "subtract", "signed"), greater, less))
 
 
-@binds("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")
+@binds_call("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")
 def _warn_about_binary_mix(binder: Binder, e: FunctionCall) -> None:
     """Warn where MySQL fails with 3995. Earlier versions ran `REGEXP BINARY`, so it stays a case-sensitive search."""
     operands = [as_searched(arg).type for arg in e.args[:2]]
@@ -135,7 +135,7 @@ def _bind_weight_string(binder: Binder, node: exp.WeightString, scope: Scope) ->
     return make_call(binder, "weight_string", types.BINARY, [value], length)
 
 
-@binds("charset", "collation")
+@binds_call("charset", "collation")
 def _bind_collation_name(binder: Binder, e: FunctionCall) -> None:
     t, settings = types.text_if_json(e.args[0].type), binder.context.settings
     if t.kind != "string":
@@ -149,7 +149,7 @@ def _bind_collation_name(binder: Binder, e: FunctionCall) -> None:
     e.keywords = (name,)
 
 
-@binds("coercibility")
+@binds_call("coercibility")
 def _bind_coercibility(binder: Binder, e: FunctionCall) -> None:
     value = e.args[0]
     if value.type.kind == "null":

@@ -10,7 +10,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     CONVERSIONS,
-    binds,
+    binds_call,
     binds_syntax,
     convert_arguments,
     find_body,
@@ -58,7 +58,7 @@ def _build_concat(context: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, {"string": name}, *convert_arguments(e), fallback=PythonFunction(join))
 
 
-@binds("upper", "lower")
+@binds_call("upper", "lower")
 def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     (value,) = e.args
     if value.type.kind == "binary":  # it has no letters, so it stays what it is
@@ -73,7 +73,7 @@ def _build_padding(context: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, {"string": e.operation}, *convert_arguments(e))
 
 
-@binds("replace")
+@binds_call("replace")
 def _check_replace(binder: Binder, e: FunctionCall) -> None:
     """Check the collations, unlike in other functions even if a number or a date is among the arguments."""
     if not any(arg.type.kind == "binary" for arg in e.args):
@@ -127,7 +127,7 @@ def _build_hex(context: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, {"string": "hex"}, conversions.to_bytes(e.values[0]))
 
 
-@binds("aes_encrypt", "aes_decrypt")
+@binds_call("aes_encrypt", "aes_decrypt")
 def _check_aes(binder: Binder, e: FunctionCall) -> None:
     if len(e.args) > 3:
         raise unsupported("key derivation functions")

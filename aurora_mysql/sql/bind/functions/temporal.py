@@ -10,7 +10,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds, binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_double, to_int, udf
 from aurora_mysql.sql.bind.row_forms.dates import check_date, convert, make_shift_opcode, to_local, to_utc
@@ -96,7 +96,7 @@ def _build_datediff(_: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, make_opcode("arithmetic", "subtract", "signed"), *days)
 
 
-@binds("date", "timestamp")
+@binds_call("date", "timestamp")
 def _bind_cast_function(binder: Binder, e: FunctionCall) -> None:
     t = e.args[0].type
     zero = 0 if len(e.args) > 1 else t.zero if t.temporal else types.zero_date_level(binder.context.settings.date_rules)
@@ -152,7 +152,7 @@ def _build_timediff(_: BindContext, e: FunctionCall) -> Expr:
     return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, operands, function=subtract))
 
 
-@binds("addtime", "subtime")
+@binds_call("addtime", "subtime")
 def _bind_addtime(_: Binder, e: FunctionCall) -> None:
     value = e.args[0]
     if value.type.temporal:
@@ -172,7 +172,7 @@ def _build_addtime(_: BindContext, e: FunctionCall) -> Expr:
     return call(e.type, make_shift_opcode("MICROSECOND", sign), value, amount)
 
 
-@binds("date_format", "from_unixtime")
+@binds_call("date_format", "from_unixtime")
 def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
     """Pin a pattern with which DuckDB can format the value by itself."""
     has_date = len(e.args) > 1 and (e.operation == "from_unixtime" or e.args[0].type.kind in ("date", "datetime"))

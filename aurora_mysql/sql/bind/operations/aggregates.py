@@ -11,16 +11,14 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.group_state import Grouping
 from aurora_mysql.sql.bind.grouped_values import normalize_names
-from aurora_mysql.sql.bind.names import find_owner
+from aurora_mysql.sql.bind.names import find_owner, position_of
 from aurora_mysql.sql.bind.operations.operators import make_quotient
-from aurora_mysql.sql.bind.positions import position_of
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, failure, require
-from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text, get_operand
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat, RollupFlags, SortItem

@@ -30,9 +30,8 @@ from aurora_mysql.sql.statements.dml.files.outfile import is_export, plan_export
 from aurora_mysql.sql.statements.dml.insert import plan_insert
 from aurora_mysql.sql.statements.dml.literal_bytes import mark_literal_charset, wrap_insert
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
-from aurora_mysql.sql.statements.dml.safe_updates import check_safe_update
 from aurora_mysql.sql.statements.dml.table_aliases import make_aliases_distinct
-from aurora_mysql.sql.statements.dml.target_check import refuse_read_target
+from aurora_mysql.sql.statements.dml.target_check import check_safe_update, refuse_read_target
 from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write

@@ -21,6 +21,7 @@ from aurora_mysql.sql.statements.dml.names import (
     is_column_name,
     substitute,
 )
+from aurora_mysql.sql.statements.row_expressions.stored_expressions import parse_stored_expression
 from aurora_mysql.sql.statements.select.side_effects import Effects
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.recursion_limit import stack_overrun_error
@@ -126,9 +127,25 @@ class EarlierAssignments:
         """Return a value for the table `alias` as an expression over the old row. Raises 1436 if it gets too large."""
         return self._substitute_all(alias, self._values, value)
 
-    def list_new_values(self) -> dict[tuple[str, str], exp.Expression]:
-        """Return the last value of each assigned column, by its table's alias and its name in lower case."""
-        return {column: expand() for column, expand in self._values.items()}
+    def substitute_new_values(self, condition: exp.Expression) -> exp.Expression:
+        """Return a CHECK OPTION with the new values of assigned columns, and of those generated from them."""
+        values = {column: expand() for column, expand in self._values.items()}
+
+        def to_new_value(node: exp.Expression) -> exp.Expression:
+            value = values.get((node.table.lower(), node.name.lower())) if isinstance(node, exp.Column) else None
+            return node if value is None else exp.Paren(this=value.copy())
+
+        for alias, table in self._tables.items():
+            for column in table.columns:
+                if column.generated is None:
+                    continue
+                expression = parse_stored_expression(column.generated)
+                sources = list(expression.find_all(exp.Column))
+                if any((alias.lower(), source.name.lower()) in values for source in sources):
+                    for source in sources:
+                        source.set("table", exp.to_identifier(alias, quoted=True))
+                    values[alias.lower(), column.name.lower()] = expression.transform(to_new_value)
+        return condition.transform(to_new_value)
 
     def _substitute_all(self, alias: str, values: _Values, value: exp.Expression) -> exp.Expression:
         holder = exp.Paren(this=value.copy())

@@ -40,7 +40,6 @@ from aurora_mysql.sql.statements.dml.bulk.update import BulkUpdate, ColumnAssign
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
-from aurora_mysql.sql.statements.dml.view_checks import substitute_new_values
 from aurora_mysql.sql.statements.dml.write_tables import filter_stored_relations
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
 from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
@@ -281,7 +280,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     view_checks = []
     for view, condition in ast.meta.get("view_checks", ()):
         view_checks.append((view, len(extras)))
-        extras.append(substitute_new_values(condition, earlier.list_new_values(), tables))
+        extras.append(earlier.substitute_new_values(condition))
     plan_ctx.stores_values = True
     where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
