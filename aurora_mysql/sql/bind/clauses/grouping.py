@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache, partial
+from itertools import chain
 from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.clauses.functional_dependencies import Dependences
+from aurora_mysql.sql.bind.clauses.unchanged_values import strip_conversions
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import find_named_column, normalize_names
 from aurora_mysql.sql.bind.names import find_owner, is_bound_value, position_of
@@ -22,7 +24,7 @@ from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupKey
 from aurora_mysql.sql.bound_tree.relations import DeterminedOutputs, RelationColumn
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window, is_aggregate
-from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap_scalar
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type
@@ -89,7 +91,7 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
             context.pinning -= 1
         context.pin_literals(target)
         _add_key(group, normalize_names(target, scope), e, scope.block)
-    columns = {column for key in group.bound.keys if (column := _find_unchanged_column(key.args[0])) is not None}
+    columns = {column for key in group.bound.keys if (column := strip_conversions(key).origin) is not None}
     group.determined = _find_closure(scope, columns, _list_equal_pairs(node, scope, outer=True))
     if len(group.nodes) > 1 and not group.rollup:
         group.bound.redundant = _find_redundant_keys(node, scope, group)
@@ -148,19 +150,6 @@ def _add_key(group: Grouping, item: exp.Expression | RelationColumn, e: BoundExp
     group.bound.keys.append(key)
 
 
-def _find_unchanged_column(e: BoundExpr) -> RelationColumn | None:
-    """Return the column that `e` reads, also through a conversion without effect, such as DATE() of a DATE."""
-    while e.origin is None and len(e.args) == 1:
-        (arg,) = e.args
-        value = e.row_form.operands[0] if isinstance(e.row_form, tree.Relabel) else e.row_form
-        converts_time = e.type.temporal and e.operation in ("date", "time", "timestamp", "cast")
-        is_same = converts_time or (value is not None and value is arg.row_form)
-        if not is_same or e.explicit or (e.type.kind, e.type.scale) != (arg.type.kind, arg.type.scale):
-            return None
-        e = arg
-    return e.origin if isinstance(e.origin, RelationColumn) else None
-
-
 def _find_redundant_keys(node: exp.Select, scope: Scope, group: Grouping) -> set[RelationColumn]:
     """Return columns of GROUP BY that the other keys determine, since grouping by strings is many times as expensive.
 
@@ -198,13 +187,8 @@ def _list_equal_pairs(node: exp.Select, scope: Scope, *, outer: bool) -> list[tu
             del conditions[where_count:]  # the earlier joins' conditions don't hold for its rows without a match
         if join.args.get("on") is not None and (not side or (outer and side != "RIGHT")):
             conditions.append(join.args["on"])
-    while conditions:
-        condition = conditions.pop()
-        if isinstance(condition, exp.And):
-            conditions += [condition.this, condition.expression]
-        elif isinstance(condition, exp.Paren):
-            conditions.append(condition.this)
-        elif isinstance(condition, exp.EQ):
+    for condition in chain.from_iterable(map(conjuncts, conditions)):
+        if isinstance(condition, exp.EQ):
             left, right = (_describe_side(side, scope) for side in (condition.this, condition.expression))
             if left is not None and right is not None:
                 pairs.append((left, right))

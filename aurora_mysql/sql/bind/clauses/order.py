@@ -8,6 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.clauses.grouping import only_full_group_by
+from aurora_mysql.sql.bind.clauses.unchanged_values import is_equivalent
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import position_of
@@ -45,7 +46,7 @@ def bind_order(
         if e.is_literal or isinstance(node.unnest(), exp.Boolean | exp.Null):
             continue
         position, from_items = _find_value(e, items) if position is None else position, None
-        if is_distinct and position is None and not any(_only_converts(item, e) for item, _ in items):
+        if is_distinct and position is None and not any(is_equivalent(item, e) for item, _ in items):
             from_items = _try_bind_from_items(binder, node, scope, items, len(keys) + 1)
         keys.append(SortKey(e, bool(ordered.args.get("desc")), position, from_items))
     return keys
@@ -57,24 +58,13 @@ def make_order_terms(keys: Sequence[SortKey]) -> tuple[tree.OrderTerm, ...]:
 
 def _find_name(name: str, items: _Items) -> int | None:
     matches = [position for position, (_, other) in enumerate(items) if other.lower() == name.lower()]
-    if not all(is_same_value(items[matches[0]][0], items[position][0]) for position in matches[1:]):
+    if not all(is_equivalent(items[matches[0]][0], items[position][0]) for position in matches[1:]):
         raise mysql_error(1052, name, "order clause")
     return matches[0] if matches else None
 
 
 def _find_value(e: BoundExpr, items: _Items) -> int | None:
     return next((position for position, (item, _) in enumerate(items) if is_same_value(item, e)), None)
-
-
-def _only_converts(item: BoundExpr, key: BoundExpr) -> bool:
-    """Return True if `item` converts `key` to a type that it already has, as FLOOR() does with an integer.
-
-    MySQL refuses to sort DISTINCT rows by such a key, but earlier releases accepted it.
-    """
-    rounds = key.type.integral and item.operation in ("floor", "ceiling", "round", "truncate")
-    converts = item.operation in ("cast", "convert", "date", "time", "timestamp", "any_value")
-    keeps_value = rounds or converts or (item.operation == "abs" and key.type.kind == "uint")
-    return keeps_value and item.type.kind == key.type.kind and is_same_value(item.args[0], key)
 
 
 def _try_bind_from_items(
@@ -95,7 +85,10 @@ def _try_bind_from_items(
             return part
         # Inside an expression, a column takes precedence over an alias.
         is_alias = not part.table and part.name.lower() in names and scope.find(part.name, "", "") is None
-        position = _find_name(part.name, items) if is_alias else _find_value(binder.bind(part, scope), items)
+        if is_alias:
+            position = _find_name(part.name, items)
+        elif (position := _find_value(column := binder.bind(part, scope), items)) is None:
+            position = next((at for at, (item, _) in enumerate(items) if is_equivalent(item, column)), None)
         return exp.column("#" if position is None else columns[position].name, quoted=True)
 
     relation = plan_ctx.track_temporary(Relation("", "", columns, source=tree.Source("")))

@@ -33,3 +33,23 @@ def test_having_prefers_the_grouped_column(tmp_path: Path) -> None:
     found = outcomes_of(tmp_path, [*statements[:2], *statements[2:] * 5])
     assert [outcome for _, outcome, _ in found[2:]] == [[(1,)], [(2,)], [("r", 2)]] * 5
     assert found[2][2] == ["Column 'pts' in having clause is ambiguous"]
+
+
+def test_call_without_effect_counts_as_its_argument(tmp_path: Path) -> None:
+    setup = ["CREATE TABLE t (i INT, s VARCHAR(5))", "INSERT INTO t VALUES (2, 'b'), (1, 'a'), (2, 'b')"]
+    accepted = [
+        "SELECT DISTINCT FLOOR(i) FROM t ORDER BY i + 1",
+        "SELECT DISTINCT GREATEST(FLOOR(i), i) FROM t ORDER BY GREATEST(i, i)",
+        "SELECT DISTINCT ROUND(i, 0) FROM t ORDER BY i",
+        "SELECT i FROM t GROUP BY ROUND(i, 0) ORDER BY i",
+        "SELECT ASCII(s) - 96 FROM t GROUP BY CAST(s AS CHAR) ORDER BY 1",
+    ]
+    refused = [
+        "SELECT DISTINCT ROUND(i, -1) FROM t ORDER BY i",
+        "SELECT i FROM t GROUP BY ABS(i)",
+        "SELECT s FROM t GROUP BY CAST(s AS CHAR(1))",
+    ]
+    statements = [*setup, *accepted, "SET aurora_memory_plans = OFF", *accepted, *refused]
+    found = [outcome for _, outcome, _ in outcomes_of(tmp_path, statements)]
+    assert found[2:7] == found[8:13] == [[(1,), (2,)]] * 5
+    assert [error[0] for error in found[13:]] == [3065, 1055, 1055]

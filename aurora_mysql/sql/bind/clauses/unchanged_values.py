@@ -1,0 +1,52 @@
+"""Finds the calls that return their argument unchanged, such as FLOOR() of an integer or DATE() of a DATE.
+
+By default, MySQL refuses ``SELECT a ... GROUP BY FLOOR(a)`` and ``SELECT DISTINCT FLOOR(a) ... ORDER BY a``.
+Earlier releases accepted both, so such a call counts as its argument in these checks.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aurora_mysql.sql.bound_tree.analysis import is_same_value
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
+
+
+def strip_conversions(e: BoundExpr) -> BoundExpr:
+    """Return `e` without the outer calls that don't change the value."""
+    while e.args and _returns_argument(e):
+        e = e.args[-1 if e.operation == "name_const" else 0]
+    return e
+
+
+def is_equivalent(a: BoundExpr, c: BoundExpr) -> bool:
+    """Return True if the two differ at most in calls that don't change a value."""
+    a, c = strip_conversions(a), strip_conversions(c)
+    if not a.args or (a.operation, a.type.kind, len(a.args)) != (c.operation, c.type.kind, len(c.args)):
+        return is_same_value(a, c)
+    t = a.type if isinstance(a, BoundCast) else c.type  # other types follow from the arguments
+    return all(map(is_equivalent, a.args, c.args)) and is_same_value(replace(a, args=c.args, type=t), c)
+
+
+def _returns_argument(e: BoundExpr) -> bool:
+    t, given, others = e.type, e.args[0].type, e.args[1:]
+    is_unsigned = given.kind in ("uint", "bit") or (given.integral and bool(given.declared and given.declared.unsigned))
+    match e.operation:
+        case "any_value" | "name_const" | "group_key" | "grouped_column":
+            return True
+        case "floor" | "ceiling" | "round" | "truncate":
+            return given.integral and all(isinstance(one.constant, int) and one.constant >= 0 for one in others)
+        case "abs":
+            return is_unsigned
+        case "lower" | "upper" | "weight_string":
+            return given.kind == "binary" and not others
+        case "collate":
+            return t.collation == given.collation
+        case "cast" | "convert" | "date" | "time" | "timestamp" if not others:
+            if t.kind in ("string", "binary"):
+                is_cut = isinstance(e, BoundCast) and e.length is not None
+                return t.kind == given.kind and t.charset in (None, "utf8mb4", given.charset) and not is_cut
+            if t.kind == "uint":
+                return is_unsigned
+            return (t.temporal or t.kind in ("double", "json")) and (t.kind, t.scale) == (given.kind, given.scale)
+    return False
