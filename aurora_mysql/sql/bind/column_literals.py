@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime as dt
 from decimal import Decimal
-from typing import Any
 
 from sqlglot import exp
 
@@ -14,7 +13,6 @@ from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import to_session_time
 from aurora_mysql.sql.functions.scalar.temporal_conversion import ZERO_DATE_FUNCTION
-from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.statement import to_literal
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -48,6 +46,4 @@ def to_column_literal(column: Column, value: Value, ctx: SessionContext) -> exp.
 
 
 def _cast(text: str, to: str) -> exp.Expression:
-    cast_node: Any = parse_one_mysql(f"SELECT CAST('x' AS {to})").find(exp.Cast)
-    cast_node.set("this", exp.Literal.string(text))
-    return cast_node.pop()  # type: ignore[no-any-return]
+    return exp.Cast(this=exp.Literal.string(text), to=exp.DataType.build(to, dialect="mysql"))

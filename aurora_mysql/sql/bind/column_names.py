@@ -26,8 +26,10 @@ class ColumnNames:
 
     def __init__(self, root: exp.Expression, sql_text: str, params: Sequence[Value] = ()) -> None:
         self._sql, self._params = sql_text, params
+        is_alone = not sql_text or (isinstance(root, exp.Select) and sql_text.lower().count("select") <= 1)
+        selects = [root] if is_alone else _selects_in_text_order(root)
         #: Each SELECT and its number of items, recorded before the binder can change the tree.
-        self._selects = [(id(select), len(select.expressions)) for select in _selects_in_text_order(root)]
+        self._selects = [(id(select), len(select.expressions)) for select in selects]
         self._spelled_end = 0
 
     @cached_property

@@ -58,33 +58,28 @@ def _list_all_columns(table: Table) -> Sequence[int]:
 
 
 def bind_target_rows(
+    statement: exp.Expression,
     source: exp.Expression,
-    where: exp.Expression | None,
-    order: exp.Expression | None,
-    limit: exp.Expression | None,
     extra_items: Sequence[exp.Expression],
     plan_ctx: PlanContext,
     *,
-    joins: Sequence[exp.Join] = (),
     targets: Sequence[str] | None = None,
-    with_: exp.Expression | None = None,
     list_columns: Callable[[Table], Sequence[int]] = _list_all_columns,
     state: StatefulStatement | None = None,
 ) -> TargetRows:
-    """Bind a query for the matching rows of `source` (an exp.Table with its joins, or an exp.From) and `joins`.
+    """Bind a query for `source`, a table with its joins, with the WITH, WHERE, ORDER BY and LIMIT of `statement`.
 
     `targets` are table names or aliases, or None for all base tables. Their columns are followed by `extra_items` as
-    clients see them, and then by the inputs of a stateful write. `where` is a condition or an exp.Where, `order` an
-    exp.Order and `limit` an exp.Limit. Only the privileges for reading are recorded.
+    clients see them, and then by the inputs of a stateful write. Only the privileges for reading are recorded.
 
     Raises:
         MySQLError: 1109 for a target that is not in FROM, 1288 for one that is not a base table; or as for SELECT.
     """
-    where = where if where is None or isinstance(where, exp.Where) else exp.Where(this=where)
+    with_, where, order, limit = map(statement.args.get, ("with_", "where", "order", "limit"))
     queries = StatementBinder(exp.Select(where=where), plan_ctx)
     parent, ctes = (None, ()) if with_ is None else bind_with(queries, with_, None)
     binder, scope = queries.binder, Scope(parent=parent, database=plan_ctx.database)
-    sources = FromClause(queries, scope).bind(source.this if isinstance(source, exp.From) else source, list(joins))
+    sources = FromClause(queries, scope).bind(source, [])
     found, items = _select_targets(scope.relations, targets, list_columns)
     scope.clause = "field list"
     items += [binder.bind(item, scope) for item in extra_items]
@@ -169,15 +164,10 @@ def _order_rows(queries: StatementBinder, query: BoundSelect, targets: list[Targ
     return TargetRows(queries, query, targets, is_ordered)
 
 
-def find_first_table(
-    source: exp.Expression,
-    joins: Sequence[exp.Join],
-    where: exp.Expression | None,
-    with_: exp.Expression | None,
-    plan_ctx: PlanContext,
-) -> tuple[str, Search] | None:
+def find_first_table(update: exp.Expression, plan_ctx: PlanContext) -> tuple[str, Search] | None:
     """Return the alias and the search of the table that a join reads first, if it is a table that is read once."""
-    parts = {"from_": exp.From(this=source), "joins": list(joins), "where": where, "with_": with_}
+    copied = update.copy().args
+    parts = {"from_": exp.From(this=copied["this"]), "where": copied.get("where"), "with_": copied.get("with_")}
     select = plan_ctx.track_temporary(exp.Select(expressions=[exp.true()], **parts))
     queries = StatementBinder(select, plan_ctx)
     bound = queries.query(select, None).row_form

@@ -18,6 +18,7 @@ from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.trees import make_table_node
 from aurora_mysql.sql.plan.indexes import TableIndex
 from aurora_mysql.sql.plan.searches import Search
 from aurora_mysql.sql.result import Value
@@ -42,15 +43,13 @@ def compile_range_query(
     table = search.table
     condition = exp.or_(*[_build_condition(table, *one, plan_ctx.ctx) for one in ranges], copy=False)
     terms = [exp.Ordered(this=_name(table.columns[at]), desc=search.backwards) for at in search.index.positions]
-    rows = bind_target_rows(
-        exp.table_(table.name, table.database, quoted=True),
-        cast("exp.Expression", condition),
-        exp.Order(expressions=terms) if is_ordered else None,
-        exp.Limit(expression=exp.Literal.number(limit)),
-        [],
-        plan_ctx,
-        list_columns=lambda _: positions,
+    clauses = exp.Select(
+        where=exp.Where(this=condition),
+        order=exp.Order(expressions=terms) if is_ordered else None,
+        limit=exp.Limit(expression=exp.Literal.number(limit)),
     )
+    source = make_table_node(table.database, table.name)
+    rows = bind_target_rows(clauses, source, [], plan_ctx, list_columns=lambda _: positions)
     return compile_target_rows(rows, for_rows=False)
 
 
@@ -69,11 +68,8 @@ def _build_condition(table: Table, index: TableIndex, prefix: Row, limits: Row, 
         if value is not None:
             column = columns[len(prefix)]
             with suppress(OverflowError):  # the bound is at an end of the calendar, and excludes no row
-                parts.append(
-                    comparison(
-                        this=_name(column), expression=to_column_literal(column, _widen(column, value, sign, ctx), ctx)
-                    )
-                )
+                bound = to_column_literal(column, _widen(column, value, sign, ctx), ctx)
+                parts.append(comparison(this=_name(column), expression=bound))
     if isinstance(start, str):
         pattern = exp.Literal.string(re.sub(r"[%_!]", r"!\g<0>", start) + "%")
         like = exp.Like(this=_name(columns[len(prefix)]), expression=pattern)

@@ -123,7 +123,6 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     Raises:
         MySQLError: 1146, 1109, 1288 and what expressions raise; 1235.
     """
-    with_ = ast.args.get("with_")
     tables = WriteTables(ast, plan_ctx)
     source, names = tables.source, [node.name for node in tables.deleted] or None
     if not is_write_source(source):
@@ -131,19 +130,15 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     effects = Effects.try_find(ast, plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
-    where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
+    limit = ast.args.get("limit")
     if names is None and not joins:
         if not tables.stored:
             raise mysql_error(1288, source.alias_or_name, "DELETE")
         resolve_table(tables.stored[0], plan_ctx)
         names = [source.alias_or_name]
-    inner = source.copy()
-    inner.set("joins", None)
     shared, exclusive = Lock("S", at_read_committed=True), Lock("X", at_read_committed=True, is_required=True)
     locks = LockRules(shared if names else exclusive, shared, {name.lower(): exclusive for name in names or ()})
-    rows = bind_target_rows(
-        inner, where, order, limit, [], plan_ctx, joins=joins, targets=names, with_=with_, state=state
-    )
+    rows = bind_target_rows(ast, source, [], plan_ctx, targets=names, state=state)
     query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
     plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))

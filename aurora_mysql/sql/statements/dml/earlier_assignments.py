@@ -51,6 +51,8 @@ class EarlierAssignments:
         self._statement, self._copied_nodes = statement, 0
         #: The assigned columns of the direct table that may store something other than their expression's value.
         self._converted: set[str] = set()
+        #: The items that `_converted` doesn't reflect yet. Most are never read.
+        self._unchecked: list[tuple[str, exp.Expression]] = []
         self._may_clamp = not plan_ctx.settings.strict or bool(statement.meta.get("ignore"))
         self._direct: str = statement.this.alias_or_name
         #: The items in the order in which they apply.
@@ -64,14 +66,18 @@ class EarlierAssignments:
 
     def add(self, alias: str, name: str, value: exp.Expression) -> None:
         expand = partial(self._substitute_all, alias, dict(self._values), value)
-        if alias == self._direct and not self._is_stored_unchanged(value, name):
-            self._converted.add(name.lower())
+        if alias == self._direct:
+            self._unchecked.append((name.lower(), value))
         self._values[alias.lower(), name.lower()] = cache(expand)
 
     def try_read_new_row(self, alias: str, value: exp.Expression) -> exp.Expression | None:
         """Return `value` with its assigned columns marked to read the new row, or None if `substitute` suffices."""
         if alias != self._direct or not self.is_read_by(alias, value):
             return None
+        for name, earlier in self._unchecked:
+            if not self._is_stored_unchanged(earlier, name):
+                self._converted.add(name)
+        self._unchecked.clear()
         copy = self._plan_ctx.track_temporary(value.copy())
         reads = self._list_assigned(copy, self._values)
         # In a subquery, the names of the earlier expression could refer to that query's tables.
@@ -176,9 +182,7 @@ class EarlierAssignments:
         )
         if not any(name in names[:at] or name in names[at + 1 :] for at, name in reads):
             return ""
-        source, where, with_ = (part and part.copy() for part in map(statement.args.get, ("this", "where", "with_")))
-        assert source is not None
-        first = find_first_table(source, source.args.pop("joins"), where, with_, self._plan_ctx)
+        first = find_first_table(statement, self._plan_ctx)
         if first is None or first[0] not in self._tables:
             return ""
         alias, search = first

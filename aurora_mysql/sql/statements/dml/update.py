@@ -9,7 +9,7 @@ from functools import partial
 import duckdb
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Table, View
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table, View
 from aurora_mysql.core._native import summarize_update
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import clear_in_slices
@@ -31,6 +31,7 @@ from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.joins import list_tables
 from aurora_mysql.sql.parse.parser import substitute_literals
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
@@ -184,7 +185,7 @@ def _build_result(ctx: SessionContext, matched: int, changed: int) -> Ok:
 
 
 def _describe_assignment(one: _Assignment, stateful: StatefulWrite | None) -> Assignment:
-    source: RowExpression | Computation | int | None = None if one.default else one.expression
+    source: RowExpression | Computation | int | None = one.expression
     if stateful is not None and one.stateful >= 0:
         source = partial(stateful.compute_value, one.stateful)
     elif one.extra >= 0:
@@ -214,7 +215,6 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         MySQLError: 1054, 1146, 1288, 1235 and expression errors.
     """
     source = ast.this
-    with_ = ast.args.get("with_")
     if not is_write_source(source):
         raise unsupported("UPDATE of this target")
     extras: list[exp.Expression] = []
@@ -223,32 +223,27 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     joins = source.args.get("joins") or []
     nodes = list(list_tables(source))
     stored = filter_stored_relations(ast, nodes)
-    views = {node.alias_or_name.lower() for node in stored if _find_view(node, plan_ctx) is not None}
-    tables = {
-        node.alias_or_name: resolve_table(node, plan_ctx) for node in stored if node.alias_or_name.lower() not in views
-    }
+    found = {node.alias_or_name: (node, lookup_relation(node, plan_ctx.database, plan_ctx)) for node in stored}
+    tables = {alias: resolve_table(node, plan_ctx) for alias, (node, one) in found.items() if not isinstance(one, View)}
     if not tables:
         raise mysql_error(1288, source.alias_or_name, "UPDATE")
     derived = {node.alias_or_name.lower() for node in nodes} - {name.lower() for name in tables}
     single = not joins and source.args.get("partition") is None
     targets: dict[str, _Target] = {}
     earlier = plan_ctx.track_temporary(EarlierAssignments(ast, tables, effects, plan_ctx))
-    #: `reads_assigned`: some value reads a column that an earlier SET item assigned.
+    #: With `in_query`, some value reads a column that an earlier SET item assigned.
     reads_assigned = False
     for item in earlier.items:
         if item.this.text("table").lower() in derived:
             raise mysql_error(1288, item.this.text("table"), "UPDATE")
-        alias, table = _find_owner(item.this, tables)
-        column = table.column(item.this.name)
-        if column is None or column.name == HIDDEN_KEY:
-            raise mysql_error(1054, item.this.sql(dialect="mysql").replace("`", ""), "field list")
+        alias, table, column = _find_assigned(item.this, tables)
         if alias not in targets:
             targets[alias] = _Target(TableWriter(table, plan_ctx))
-            partition = next(node for node in stored if node.alias_or_name == alias).args.get("partition")
+            partition = found[alias][0].args.get("partition")
             if partition is not None:
                 targets[alias].writer.add_partition_check(partition_condition(table, partition), plan_ctx)
         target = targets[alias]
-        reads_assigned = reads_assigned or earlier.is_read_by(alias, item.expression)
+        reads_assigned = reads_assigned or (in_query and earlier.is_read_by(alias, item.expression))
         assignment = _Assignment(table.position[column.name.lower()])
         value, assignment.sets_insert_id = unwrap_last_insert_id(item.expression)
         if is_default(value):
@@ -258,7 +253,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
             value = plan_ctx.track_temporary(for_column(value, column, table if single else None))
             is_stateful = effects is not None and effects.is_stateful(value)
             if (single and not in_query and not is_stateful) or isinstance(value, exp.HexString | exp.BitString):
-                unqualified = plan_ctx.track_temporary(_strip_qualifier(value, source.alias_or_name))
+                unqualified = _strip_qualifier(value, source.alias_or_name, plan_ctx)
                 assignment.expression = RowExpression.try_compile(unqualified, table, plan_ctx)
             if assignment.expression is None:
                 if (marked := earlier.try_read_new_row(alias, value)) is not None and state is None:
@@ -273,36 +268,20 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         earlier.add(alias, column.name, item.expression)
         target.assignments.append(assignment)
         target.assigned.add(assignment.position)
-    has_expressions = any(one.expression for target in targets.values() for one in target.assignments)
-    statement = (
-        plan_ctx.track_temporary(ast.copy()) if single and not in_query and state is None and has_expressions else None
-    )
     view_checks = []
     for view, condition in ast.meta.get("view_checks", ()):
         view_checks.append((view, len(extras)))
         extras.append(earlier.substitute_new_values(condition))
     plan_ctx.stores_values = True
-    where, order, limit = ast.args.get("where"), ast.args.get("order"), ast.args.get("limit")
+    order, limit = ast.args.get("order"), ast.args.get("limit")
     if joins and (order is not None or limit is not None):
         raise mysql_error(1221, "UPDATE", "LIMIT" if order is None else "ORDER BY")
     mode: LockMode = "U" if all(map(_keeps_keys, targets.values())) else "X"
     # At READ COMMITTED, only the subqueries of a single-table UPDATE are consistent reads.
     shared = Lock("S", at_read_committed=bool(joins))
     written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)
-    names = list(targets)
-    rows = bind_target_rows(
-        _strip_joins(source),
-        where,
-        order,
-        limit,
-        extras,
-        plan_ctx,
-        joins=joins,
-        targets=names,
-        with_=with_,
-        state=state,
-    )
-    query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in names}))
+    rows = bind_target_rows(ast, source, extras, plan_ctx, targets=list(targets), state=state)
+    query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in targets}))
     width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
     stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)
     starts, writes = {one.alias.lower(): one.start for one in query.targets}, dict[str, WritePlan]()
@@ -318,43 +297,35 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
             has_repeated_rows=bool(joins),
         )
     plan = UpdatePlan(plan_ctx, query, writes, stateful, mode)
-    plan.statement = statement
-    if len(targets) == 1 and not (view_checks or ignore or state is not None or (in_query and reads_assigned)):
-        plan.bulk_update = _plan_bulk_update(next(iter(targets.values())), ordered=query.ordered, joined=bool(joins))
+    if len(targets) == 1 and not (view_checks or ignore or state is not None or reads_assigned):
+        (target,) = targets.values()
+        plan.bulk_update = _plan_bulk_update(target, ordered=query.ordered, joined=bool(joins))
+        if single and not in_query and any(one.expression for one in target.assignments):
+            plan.statement = ast
     return plan
 
 
-def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:
-    relation = lookup_relation(node, plan_ctx.database, plan_ctx)
-    return relation if isinstance(relation, View) else None
-
-
-def _strip_joins(node: exp.Expression) -> exp.Expression:
-    joins = node.args.pop("joins", None)  # copying them would take longer than copying the table
-    copy = node.copy()
-    node.set("joins", joins)
-    return copy
-
-
-def _find_owner(column: exp.Expression, tables: dict[str, Table]) -> tuple[str, Table]:
-    """Return the alias and table that an assigned column belongs to. Raises 1054, 1052."""
-    if column.text("table"):
-        for alias, table in tables.items():
-            if alias.lower() == column.text("table").lower():
-                return alias, table
-        raise mysql_error(1054, f"{column.text('table')}.{column.name}", "field list")
-    matches = [(alias, table) for alias, table in tables.items() if table.column(column.name) is not None]
-    if not matches:
-        raise mysql_error(1054, column.name, "field list")
-    if len(matches) > 1:
-        raise mysql_error(1052, column.name, "field list")
+def _find_assigned(name: exp.Expression, tables: dict[str, Table]) -> tuple[str, Table, Column]:
+    """Return an assigned column with its table and that table's alias. Raises 1054, 1052."""
+    qualifier = name.text("table").lower()
+    matches = [
+        (alias, table, column)
+        for alias, table in tables.items()
+        if qualifier in ("", alias.lower()) and (column := table.column(name.name)) and column.name != HIDDEN_KEY
+    ]
+    if len(matches) != 1:
+        raise mysql_error(1052 if matches else 1054, name.sql(dialect="mysql").replace("`", ""), "field list")
     return matches[0]
 
 
-def _strip_qualifier(node: exp.Expression, alias: str) -> exp.Expression:
-    def strip(inner: exp.Expression) -> exp.Expression:
-        if isinstance(inner, exp.Column) and inner.table.lower() == alias.lower():
-            inner.set("table", None)
-        return inner
+def _strip_qualifier(node: exp.Expression, alias: str, plan_ctx: PlanContext) -> exp.Expression:
+    """Return `node`, or a copy of it, in which no column has the qualifier `alias`."""
 
-    return node.transform(strip)
+    def is_qualified(part: exp.Expression) -> bool:
+        return isinstance(part, exp.Column) and part.table.lower() == alias.lower()
+
+    if any(map(is_qualified, list_nodes(node))):
+        node = plan_ctx.track_temporary(node.copy())
+        for column in filter(is_qualified, list_nodes(node)):
+            column.set("table", None)
+    return node

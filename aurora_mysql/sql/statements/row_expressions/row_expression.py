@@ -30,6 +30,7 @@ from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import literal_key, measure_literal
 from aurora_mysql.sql.parse.parser import substitute_literals
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import ResultSet, Value
 from aurora_mysql.sql.statements.row_expressions.batch_evaluation import assigns_variable, try_evaluate_batch
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
@@ -132,7 +133,7 @@ class RowExpression:
     @cached_property
     def literals(self) -> frozenset[int]:
         """The parameter indexes of the expression's literals."""
-        return frozenset(inner.meta["param"] for inner in self.node.walk() if "param" in inner.meta)
+        return frozenset(inner.meta["param"] for inner in list_nodes(self.node) if "param" in inner.meta)
 
     @property
     def is_row_independent(self) -> bool:
@@ -300,7 +301,7 @@ def _make_nested_context(plan_ctx: PlanContext) -> PlanContext:
 
 def find_column_positions(node: exp.Expression, table: Table) -> tuple[int, ...]:
     """Return the positions of the columns that `node` reads. Non-columns such as CURRENT_DATE are skipped."""
-    names = {column.name.lower() for column in node.find_all(exp.Column) if not is_bare_call(column)}
+    names = {one.name.lower() for one in list_nodes(node) if isinstance(one, exp.Column) and not is_bare_call(one)}
     return tuple(table.position[name] for name in names if name in table.position)
 
 

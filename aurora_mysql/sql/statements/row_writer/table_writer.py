@@ -45,10 +45,6 @@ def is_ignorable(error: MySQLError) -> bool:
     return error.errno in IGNORABLE and not isinstance(error, ProgramError)
 
 
-def is_strict(ctx: SessionContext) -> bool:
-    return ctx.settings.strict
-
-
 class TableWriter:
     """The rules for the rows of one table. Each plan has its own, which caches what depends on session settings."""
 
@@ -114,7 +110,7 @@ class TableWriter:
             if column.default is not None and column.default_is_expr:
                 self._default_expressions[column.name] = compile_stored(column.default, column)
             elif column.default is not None:
-                self._defaults[column.name] = parse_default_literal(column)
+                self._defaults[column.name] = parse_default_literal(column.default)
 
     def get_child(self, table_id: int, ctx: SessionContext) -> TableWriter:
         """Return the writer of a table that a cascade has reached."""

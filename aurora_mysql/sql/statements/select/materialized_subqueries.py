@@ -30,6 +30,7 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import make_string_type
 from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, pending_nodes
@@ -106,6 +107,8 @@ def plan_materialized_subqueries(
     Raises:
         MySQLError: as `planner`.
     """
+    if exp.Select not in map(type, list_nodes(tree)[1:]):
+        return []
     top_level = [tree, unwrap(tree), tree.expression if isinstance(tree, exp.Insert) else None]
     subqueries = [select for select in _selects_in_order(tree) if not any(select is one for one in top_level)]
     if not subqueries:

@@ -12,6 +12,7 @@ from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import find_function
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.routines.function import is_pure, user_variables_of
 
 
@@ -59,6 +60,8 @@ def _stores_insert_id(node: exp.Expression) -> bool:
 
 
 def has_effects(node: exp.Expression, plan_ctx: PlanContext) -> bool:
+    if {exp.PropertyEQ, exp.Anonymous}.isdisjoint(map(type, list_nodes(node))):
+        return False
     is_found = any(is_assignment(part) or _stores_insert_id(part) for part in pending_nodes(node))
     return is_found or bool(impure_functions([node], plan_ctx))
 
@@ -75,6 +78,8 @@ class Effects:
     @staticmethod
     def try_find(statement: exp.Expression, plan_ctx: PlanContext, *, has_rows: bool = True) -> Effects | None:
         """Return the effects of a SELECT, UPDATE or DELETE, or None if DuckDB alone gives MySQL's result."""
+        if not has_effects(statement, plan_ctx):
+            return None
         variables = assigned_names(statement)
         functions = impure_functions(statement.expressions, plan_ctx)
         shared = {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}

@@ -219,8 +219,7 @@ async def _check_rows_fit(run: DdlRun, table: Table) -> None:
 async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1") -> list[Row]:
     """Return the storage rows that match `condition` (which may end in LIMIT), each followed by `items`."""
     tree, plan_ctx = _parse_query(run, table, items, condition)
-    limit = tree.args.get("limit")
-    rows = bind_target_rows(tree.args["from_"], tree.args["where"], None, limit, tree.expressions, plan_ctx)
+    rows = bind_target_rows(tree, tree.args["from_"].this, tree.expressions, plan_ctx)
     return await _fetch(run, compile_target_rows(rows, for_rows=False))
 
 

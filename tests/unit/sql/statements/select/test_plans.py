@@ -148,14 +148,7 @@ def test_locking_reads_see_the_newest_rows_and_wait(tmp_path: Path) -> None:
 def test_row_query_for_dml_is_translated(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         update = parse("UPDATE t SET c = b * 2 WHERE b > 5 ORDER BY id DESC LIMIT 1")
-        bound = bind_target_rows(
-            update.this,
-            update.args["where"],
-            update.args["order"],
-            update.args["limit"],
-            [e.expression for e in update.expressions],
-            q.context(""),
-        )
+        bound = bind_target_rows(update, update.this, [e.expression for e in update.expressions], q.context(""))
         made = compile_target_rows(bound)
         assert (made.targets[0].alias, made.targets[0].start, made.extra_start) == ("t", 0, 4)
         tx = q.engine.begin(q.ctx)
