@@ -53,9 +53,8 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
             return item
         for relation in scope.relations:
             if table.lower() in ("", relation.alias.lower()):
-                record_column_read(
-                    context.plan_ctx, relation, name, clause=scope.clause
-                )  # don't reveal which columns exist
+                # A user without the privilege must not learn which columns exist.
+                record_column_read(context.plan_ctx, relation, name, clause=scope.clause)
         raise mysql_error(1054, display_name(node), scope.clause)
     column, owner = resolved
     # HAVING sees its own query's columns only if that selects them or groups by them.

@@ -19,7 +19,6 @@ from aurora_mysql.sql.bind.operations.aggregates import bind_aggregate
 from aurora_mysql.sql.bind.operations.casts import bind_column_coercion
 from aurora_mysql.sql.bind.operations.long_lists import bind_list_call, has_list
 from aurora_mysql.sql.bind.operations.operators import bind_arithmetic
-from aurora_mysql.sql.bind.operations.placeholder_types import note_numeric_placeholders
 from aurora_mysql.sql.bind.operations.stored_functions import bind_stored_call
 from aurora_mysql.sql.bind.operations.subqueries import bind_exists
 from aurora_mysql.sql.bind.operations.windows import bind_window
@@ -32,7 +31,8 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase, BoundSubquery
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
@@ -42,6 +42,8 @@ from aurora_mysql.sql.type_rules import types
 _Node = TypeVar("_Node", bound=BoundExpr)
 #: DuckDB runs a statement with more nodes.
 _MAX_ROW_FORMS = 5000
+#: The functions whose arguments have one common type.
+_UNIFYING = frozenset(("least", "greatest", "coalesce", "ifnull", "nullif"))
 
 
 class ExpressionBinder:
@@ -65,7 +67,7 @@ class ExpressionBinder:
         self._literal_count += e.has_literals
         e.has_literals = self._literal_count > literal_count
         if e.args and self.context.plan_ctx.placeholders:
-            note_numeric_placeholders(self.context.plan_ctx, e)
+            _note_numeric_placeholders(self.context.plan_ctx, e)
         if self.state is not None:
             self.state.record(self.context, node, scope, e)
         return e
@@ -95,6 +97,19 @@ class ExpressionBinder:
         queries = [tree.Scalar(e.type, query=e.query.row_form)] if isinstance(e, BoundSubquery) else []
         call = compute_in_duckdb(self.context, e, is_final=self.state is not None)
         return call or tree.Unsupported(e.type, (*e.values, *queries))
+
+
+def _note_numeric_placeholders(plan_ctx: PlanContext, node: BoundExpr) -> None:
+    """Record the placeholders among a node's operands whose siblings are all numbers, as MySQL's PREPARE does."""
+    if not isinstance(node, BoundCase | BoundArithmetic) and node.operation not in _UNIFYING:
+        return
+    operands = node.results if isinstance(node, BoundCase) else node.args
+    others = [e for e in operands if not e.is_placeholder and e.type.kind != "null"]
+    # A literal may be the value of another placeholder, which has no type of its own either.
+    has_type = isinstance(node, BoundArithmetic) or any(not e.is_literal for e in others)
+    if others and has_type and all(e.type.numeric for e in others):
+        indexes = [e.param_index for e in operands if e.is_placeholder and e.param_index is not None]
+        plan_ctx.numeric_placeholders.update(plan_ctx.placeholders[index] for index in indexes)
 
 
 binds(exp.Paren, exp.Alias)(lambda binder, node, scope: binder.bind(node.this, scope))

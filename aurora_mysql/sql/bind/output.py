@@ -48,10 +48,8 @@ def describe_item(name: str, e: BoundExpr, *, merged: bool = False) -> OutputCol
     t = derive_number_type(e) if e.type.kind == "bool" else e.type if merged else derive_displayed_type(e.type)
     out, origin = OutputColumn(name, t), e.origin if t is e.type else None
     if origin is not None and origin.relation is not None and origin.result_column is not None:
-        out.view_column, out.nullable = (
-            origin.result_column,
-            origin.relation.nullable or not origin.result_column.flags & NOT_NULL,
-        )
+        out.view_column = origin.result_column
+        out.nullable = origin.relation.nullable or not origin.result_column.flags & NOT_NULL
     if origin is not None and origin.relation is not None and origin.column is not None:
         out.column, out.table, out.alias = origin.column, origin.relation.table, origin.relation.alias
         out.nullable = origin.relation.nullable or origin.column.nullable

@@ -52,11 +52,8 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     items, columns = bind_items(queries, node, scope)
     having, row_having = _bind_having(binder, node, scope, is_split=state is not None)
     order, row_order = bind_select_order(binder, node, scope, items, columns)
-    group, limits, row_items = (
-        scope.group,
-        node.meta.get(COUNTED_LIMITS, node.args),
-        tuple(map(bind_item, items, columns)),
-    )
+    group, limits = scope.group, node.meta.get(COUNTED_LIMITS, node.args)
+    row_items = tuple(map(bind_item, items, columns))
     reads = Select(
         block=scope.block,
         sources=scope.sources,

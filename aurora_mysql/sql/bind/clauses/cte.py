@@ -87,10 +87,8 @@ def _bind_recursion(
             raise mysql_error(1222)
     # The row executor fills a CTE before it reads it, so it can't run a recursion that only LIMIT ends.
     if query.limit is None:
-        keys, max_depth = (
-            make_row_keys(new_row, columns) if is_distinct else (),
-            context.settings.cte_max_recursion_depth,
-        )
+        keys = make_row_keys(new_row, columns) if is_distinct else ()
+        max_depth = context.settings.cte_max_recursion_depth
         row_steps = tuple(_convert_step(step, columns) for step in steps)
         query.row_form = Recursion(convert_branch(first, columns), row_steps, row, new_row, keys, max_depth)
     return query

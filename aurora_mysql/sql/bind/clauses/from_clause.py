@@ -295,9 +295,7 @@ class FromClause:
         right = self.factor(node.this, left) if node.side != "RIGHT" else self._non_lateral_factor(node.this, left)
         if left is None or right is None:
             return left or right
-        side = str(node.args.get("side") or "").upper()
-        kind = str(node.args.get("kind") or "").upper()
-        natural = str(node.args.get("method") or "").upper() == "NATURAL"
+        side, kind, natural = node.side, node.kind, node.method == "NATURAL"
         if kind not in _JOIN_KINDS or side not in ("", "LEFT", "RIGHT"):
             raise unsupported(f"{side} {kind} JOIN".strip())
         on, using = node.args.get("on"), node.args.get("using")
@@ -371,15 +369,9 @@ def _leaf(table: BoundTable) -> JoinTree:
 
 
 def _find_column(tree: JoinTree, name: str) -> RelationColumn:
-    merged = tree.merged.get(name.lower())
-    if merged is not None:
-        return merged
-    matches = [c for r in tree.relations for c in [r.find(name)] if c is not None]
-    if not matches:
+    if (column := Scope(relations=tree.relations, merged=tree.merged, clause="from clause").find(name, "", "")) is None:
         raise mysql_error(1054, name, "from clause")
-    if len(matches) > 1:
-        raise mysql_error(1052, name, "from clause")
-    return matches[0]
+    return column
 
 
 def _common_names(left: JoinTree, right: JoinTree) -> list[str]:

@@ -112,10 +112,8 @@ def _match_bytes(context: BindContext, e: BoundExpr, pattern: BoundExpr, escape:
 
 def _can_search_prefix(context: BindContext, collation: str, e: BoundExpr, pattern: Expr) -> bool:
     """Return True if the column has an index and the pattern has a prefix, on which the plan then depends."""
-    table, has_one_level = (
-        e.origin.relation and e.origin.relation.table,
-        is_ci(collation) and not is_accent_sensitive(collation),
-    )
+    table = e.origin.relation and e.origin.relation.table
+    has_one_level = is_ci(collation) and not is_accent_sensitive(collation)
     if not (has_one_level or is_binary_collation(collation)):
         return False
     if table is not None and all(e.origin.column.name not in index.columns for index in table.indexes):

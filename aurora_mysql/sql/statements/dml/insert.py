@@ -108,15 +108,18 @@ def get_row_values(row: exp.Expression) -> list[exp.Expression]:
     return single.expressions if single is not None and is_row else cells
 
 
+def _resolve_column(table: Table, name: str) -> Column:
+    if (column := table.column(name)) is None or column.name == HIDDEN_KEY:
+        raise mysql_error(1054, name, "field list")
+    return column
+
+
 def _resolve_columns(table: Table, names: list[str] | None) -> list[Column]:
-    if names is None or not names:
+    if not names:
         return list(table.visible_columns)
     columns: list[Column] = []
     for name in names:
-        column = table.column(name)
-        if column is None or column.name == HIDDEN_KEY:
-            raise mysql_error(1054, name, "field list")
-        if column in columns:
+        if (column := _resolve_column(table, name)) in columns:
             raise mysql_error(1110, name)
         columns.append(column)
     return columns
@@ -135,13 +138,11 @@ def _compile_value(node: exp.Expression, table: Table, plan_ctx: PlanContext) ->
 
 def _compile_assignment(
     name: exp.Expression, value: exp.Expression, table: Table, both: Table, plan_ctx: PlanContext
-) -> tuple[int, RowExpression | None]:
-    """Compile one ON DUPLICATE KEY UPDATE assignment to (position, expression). The expression is None for DEFAULT."""
-    column = table.column(name.name)
-    if column is None or column.name == HIDDEN_KEY:
-        raise mysql_error(1054, name.name, "field list")
+) -> Assignment:
+    """Compile one ON DUPLICATE KEY UPDATE assignment."""
+    column = _resolve_column(table, name.name)
     expression = None if is_default(value) else RowExpression(for_column(value, column, both), both, plan_ctx)
-    return table.position[column.name.lower()], expression
+    return Assignment(table.position[column.name.lower()], expression)
 
 
 #: Bytes of a query's result that are checked and inserted as one batch.
@@ -183,7 +184,7 @@ class InsertPlan:
         self.params_per_row = self.tail_params = 0
         self.query: Plan | None = None
         self.reads_own_table = False
-        self.update: list[tuple[int, RowExpression | None]] | None = None
+        self.update: list[Assignment] | None = None
         self.extra_columns = 0
         #: If set, receives vectorized rows instead of the transaction.
         self.put_columns: PutColumns | None = None
@@ -208,10 +209,16 @@ class InsertPlan:
                 Assignment(self.table.position[c.name.lower()], partial(_warn_of_generated, c, self.table))
                 for c in columns
             ]
-        update = None if self.update is None else [Assignment(*pair) for pair in self.update]
         # The values of a query that follow those of the columns are for ON DUPLICATE KEY UPDATE.
         return WritePlan(
-            self.writer, self.targets, rows, update, self.replace, self.ignore, start=len(self.targets), inserts=True
+            self.writer,
+            self.targets,
+            rows,
+            self.update,
+            self.replace,
+            self.ignore,
+            start=len(self.targets),
+            inserts=True,
         )
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:

@@ -32,7 +32,7 @@ from aurora_mysql.sql.parse.fingerprint import literal_key, measure_literal
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import ResultSet, Value
-from aurora_mysql.sql.statements.row_expressions.batch_evaluation import assigns_variable, try_evaluate_batch
+from aurora_mysql.sql.statements.row_expressions.batch_evaluation import try_evaluate_batch
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
 from aurora_mysql.sql.statements.select.locking import IS_INSERT_VALUE
 from aurora_mysql.sql.statements.select.planner import plan_select
@@ -49,20 +49,21 @@ class RowExpression:
     Attributes:
         fast: computes the value without a wait or a warning, or raises RestartInDuckDB. None if it always would.
         is_statement_constant: with the same literals, all rows of a statement get one value: NOW(), but not UUID().
+        sets_insert_id: the expression is ``LAST_INSERT_ID(x)``, which stores its value in the session.
         pinned: the literals for whose other values the expression must be compiled again.
     """
 
     def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, *, may_query: bool = True) -> None:
-        node, self._sets_insert_id = unwrap_last_insert_id(with_defaults(node, table))
+        node, self.sets_insert_id = unwrap_last_insert_id(with_defaults(node, table))
         self.node, self._table, self._services = plan_ctx.track_temporary(node), table, plan_ctx.services
         self.fast: RowFunction | None = _try_read_literal(node)
         #: The expression is a literal of the statement, or the constant `literal_value`.
         self.is_literal, self.literal_value = self.fast is not None, try_literal_bytes(node)
-        self.is_statement_constant = self.fast is not None and not self._sets_insert_id
+        self.is_statement_constant = self.fast is not None and not self.sets_insert_id
         self._compiled = compiled = None if self.fast else try_compile_expression(node, table, plan_ctx)
         self.pinned = frozenset[int]()
         if compiled is not None:
-            self.is_statement_constant = compiled.is_constant and not self._sets_insert_id
+            self.is_statement_constant = compiled.is_constant and not self.sets_insert_id
             self._variants = _Variants(node, table, plan_ctx, compiled) if compiled.pinned | compiled.sized else None
             self.fast = None if compiled.may_wait else (self._variants or compiled).compute
             self.pinned = compiled.pinned
@@ -87,7 +88,7 @@ class RowExpression:
     def needs_python(self) -> bool:
         """True if the row writer can never compute the value by itself."""
         has_program = self._compiled is not None and not self._compiled.program.needs_python
-        return self._sets_insert_id or not (self.is_literal or has_program)
+        return self.sets_insert_id or not (self.is_literal or has_program)
 
     @property
     def sized(self) -> frozenset[int]:
@@ -110,11 +111,6 @@ class RowExpression:
         inputs = {"literals": compiled.literals, "columns": compiled.positions}
         return {"program": len(programs) - 1, **inputs, "is_json": compiled.is_json}
 
-    @property
-    def sets_insert_id(self) -> bool:
-        """True if the expression is ``LAST_INSERT_ID(x)``, which stores its value in the session."""
-        return self._sets_insert_id
-
     @cached_property
     def reads(self) -> tuple[int, ...]:
         """The positions of the columns that the expression reads."""
@@ -128,7 +124,7 @@ class RowExpression:
     @property
     def constant(self) -> RowFunction | None:
         """:attr:`fast` if it reads no column and does not involve LAST_INSERT_ID, such as NOW() or 2 + 3; else None."""
-        return None if self._sets_insert_id or self._reads_insert_id or self.reads else self.fast
+        return None if self.sets_insert_id or self._reads_insert_id or self.reads else self.fast
 
     @cached_property
     def literals(self) -> frozenset[int]:
@@ -139,7 +135,7 @@ class RowExpression:
     def is_row_independent(self) -> bool:
         """True if the value depends on neither this row nor the statement's other rows."""
         return not (
-            self._sets_insert_id or self.reads or self._reads_insert_id or self.assigns or self.node.find(exp.Query)
+            self.sets_insert_id or self.reads or self._reads_insert_id or self.assigns or self.node.find(exp.Query)
         )
 
     @property
@@ -158,14 +154,14 @@ class RowExpression:
                 raise RestartInDuckDB
         except RestartInDuckDB:
             value = await self._evaluate_in_duckdb(row, params, ctx, tx)
-        if self._sets_insert_id:
+        if self.sets_insert_id:
             set_last_insert_id(ctx, value)
         return value
 
     @property
     def assigns(self) -> bool:
-        """True if the expression assigns a user variable."""
-        return assigns_variable(self.node)
+        """True if the expression assigns a user variable, which makes evaluation order matter."""
+        return self.node.find(exp.PropertyEQ) is not None
 
     async def evaluate_many(self, rows: Sequence[Row], ctx: SessionContext, tx: Transaction) -> list[Value]:
         """Evaluate for each row, with one DuckDB query for all fallbacks. Parameters and `:=` are not allowed."""
@@ -188,7 +184,7 @@ class RowExpression:
                 fallbacks, await evaluate_all_in_duckdb([self], [rows[n] for n in fallbacks], ctx, tx), strict=True
             ):
                 results[number] = value
-        if self._sets_insert_id:
+        if self.sets_insert_id:
             for value in results:
                 set_last_insert_id(ctx, value)
         return results

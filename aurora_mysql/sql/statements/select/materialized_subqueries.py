@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import AsyncIterator, Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from itertools import takewhile
 from typing import Any
@@ -49,26 +49,38 @@ async def all_rows(result: Result) -> Sequence[Sequence[Value]]:
     return result.rows
 
 
-@dataclass
-class MaterializedSubquery:
-    """A subquery that `plan` evaluates before the statement runs. With `single`, it always has one row.
+class FilledTable:
+    """Rows that a query reads in place of a subquery. With `single`, there is always one row.
 
     It has the interface of a system table: `columns` are named c1, c2, ..., and the rows of the current execution are
     storage values. `outputs` are the columns as the statement sees them.
     """
 
-    plan: Plan
-    outputs: list[OutputColumn]
-    columns: list[tuple[str, ColumnType]]
-    single: bool
-    current_rows: list[tuple[Any, ...]] = field(default_factory=list)
+    def __init__(self, columns: Sequence[tuple[str, ColumnType]], *, single: bool = False) -> None:
+        self.outputs = [OutputColumn(name, types.from_column_type(kind)) for name, kind in columns]
+        self.columns = [(f"c{number}", kind) for number, (_, kind) in enumerate(columns, 1)]
+        self.single = single
+        self.current_rows: list[tuple[Any, ...]] = []
 
-    def __deepcopy__(self, memo: object) -> MaterializedSubquery:
+    def __deepcopy__(self, memo: object) -> FilledTable:
         """Share one instance among all copies of the statement's tree."""
         return self
 
     def rows(self, ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, ...]]:
         return self.current_rows
+
+    def make_query(self) -> exp.Select:
+        query = exp.Select(expressions=[exp.Star()])
+        query.meta["filled"] = self
+        return query
+
+
+class MaterializedSubquery(FilledTable):
+    """A subquery that `plan` evaluates before the statement runs."""
+
+    def __init__(self, plan: Plan, outputs: Sequence[OutputColumn], *, single: bool) -> None:
+        super().__init__([(output.name, _storage_type(output.type)) for output in outputs], single=single)
+        self.plan = plan
 
     async def fill(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> None:
         """Compute the rows, which also assigns the variables."""
@@ -142,12 +154,8 @@ def materialize(select: exp.Select, plan_ctx: PlanContext, planner: Planner) -> 
     query = plan_ctx.track_temporary(select.copy())
     if (with_ := list_visible_ctes(select)) is not None:
         query.set("with_", with_)
-    outputs = [
-        OutputColumn(output.name, types.from_column_type(_storage_type(output.type)))
-        for output in describe_query(plan_ctx.track_temporary(query.copy()), plan_ctx)
-    ]
-    columns = [(f"c{i}", _storage_type(output.type)) for i, output in enumerate(outputs, 1)]
-    table = MaterializedSubquery(planner(query, plan_ctx), outputs, columns, select.args.get("from_") is None)
+    outputs = describe_query(plan_ctx.track_temporary(query.copy()), plan_ctx)
+    table = MaterializedSubquery(planner(query, plan_ctx), outputs, single=select.args.get("from_") is None)
     select.meta["filled"] = table
     return table
 

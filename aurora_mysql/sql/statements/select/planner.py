@@ -62,16 +62,13 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
             if assigned_names(select):
                 raise refuse_form()
         elif effects := Effects.try_find(select, plan_ctx, has_rows=select.args.get("from_") is not None):
-            return plan_stateful(select, effects, partial(_plan_with_locks, select, plan_ctx, for_write), planner)
-    return _plan_with_locks(ast, plan_ctx, for_write, None)
+            return plan_stateful(select, effects, partial(_plan, select, plan_ctx, for_write=for_write), planner)
+    return _plan(ast, plan_ctx, None, for_write=for_write)
 
 
-def _plan_with_locks(
-    ast: exp.Expression, plan_ctx: PlanContext, for_write: bool, state: StatefulStatement | None
-) -> Plan:
-    clause, into = lock_clause_of(ast), take_into_names(ast)
-    if into:
-        ast.meta[EXACT] = True
+def _find_lock_rules(
+    ast: exp.Expression, clause: LockClause | None, plan_ctx: PlanContext, *, for_write: bool
+) -> LockRules | None:
     # In the programs that a write runs, InnoDB locks for SET, IF and RETURN, but not for SELECT ... INTO or cursors.
     locks_all = (
         for_write
@@ -79,21 +76,15 @@ def _plan_with_locks(
         or reads_lock(plan_ctx.services, plan_ctx.ctx)
     )
     has_locks = (clause is not None or locks_all) and ast.find(exp.Table) is not None
-    rules = choose_lock_rules(ast, clause, locks_all=locks_all) if has_locks else None
-    return _plan(ast, plan_ctx, clause, into, state, rules, for_write=for_write)
+    return choose_lock_rules(ast, clause, locks_all=locks_all) if has_locks else None
 
 
-def _plan(
-    ast: exp.Expression,
-    plan_ctx: PlanContext,
-    clause: LockClause | None,
-    into: list[str],
-    state: StatefulStatement | None,
-    rules: LockRules | None,
-    *,
-    for_write: bool,
-) -> Plan:
-    """Plan a query. With `rules`, it takes locks and reads the newest rows of all its tables."""
+def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement | None, *, for_write: bool) -> Plan:
+    """Plan a query. If it takes locks, it reads the newest rows of all its tables."""
+    clause, into = lock_clause_of(ast), take_into_names(ast)
+    if into:
+        ast.meta[EXACT] = True
+    rules = _find_lock_rules(ast, clause, plan_ctx, for_write=for_write)
     latest = rules is not None
     count_all = counts_all_rows(ast)
     is_plain = clause is None and not into and not latest and state is None

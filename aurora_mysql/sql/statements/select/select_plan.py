@@ -107,22 +107,25 @@ class SelectPlan:
         select = replace(self.select, duckdb=exact, optimistic=False)
         return SelectPlan(self.services, select, self.columns, read_offset=self.read_offset)
 
+    @property
+    def _needs_rows(self) -> bool:
+        """True if the query has clauses or calls that only :meth:`run` handles."""
+        select = self.select
+        return bool(self.offset_limit or self.into or select.sleep_s or select.calls or select.stored_calls)
+
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         """Run the query for a client that accepts wire-encoded rows, and encode them if there may be many."""
         assert tx is not None
         if self.exact is not None and await self._should_run_exact(tx):
             return await self.exact.run_packed(ctx, tx, params)
         select = self.select
-        needs_rows = self.offset_limit is not None or self.into
-        if needs_rows or select.sleep_s or select.calls or select.stored_calls:
+        if self._needs_rows:
             return await self.run(ctx, tx, params)
-        lock = self._effective_lock(tx)
         may_offload = not self.latest and self.was_slow and await can_offload(self.services, ctx, tx, select.tables)
         if not (may_offload or await self._expects_many_rows(tx)):
             return await self.run(ctx, tx, params)
         try:
-            if lock is not None and self.locked_rows is not None:
-                await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services)
+            await self._lock_rows(ctx, tx, params)
             with self._track_slowness(tx):
                 result = await self._try_rows(ctx, tx, params) or await self._run_encoded(ctx, tx, params, may_offload)
         except (duckdb.Error, StalePlanError) as error:
@@ -163,12 +166,9 @@ class SelectPlan:
         if self.exact is not None:
             return await self.exact.run_columns(ctx, tx, params)
         select = self.select
-        needs_rows = self.offset_limit is not None or self.into or select.sleep_s or select.calls or select.stored_calls
-        if needs_rows or (self.last_rows is not None and self.last_rows < ENCODING_THRESHOLD_ROWS):
+        if self._needs_rows or (self.last_rows is not None and self.last_rows < ENCODING_THRESHOLD_ROWS):
             return await self.run(ctx, tx, params)
-        lock = self._effective_lock(tx)
-        if lock is not None and self.locked_rows is not None:
-            await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services)
+        await self._lock_rows(ctx, tx, params)
         if (found := await self._try_rows(ctx, tx, params)) is not None:
             return found
         await self._drop_large_sort()
@@ -183,8 +183,8 @@ class SelectPlan:
             )
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error
-        if self._has_stale_assumptions():
-            raise StalePlanError("the plan's assumptions about table values no longer hold")
+        if (stale := self._staleness_error(tx, newest=False)) is not None:
+            raise stale
         rows = fetched if isinstance(fetched, ColumnRows) else fetched.rows
         self._record_rows(ctx, params, len(rows))
         assert self.columns is not None
@@ -372,23 +372,23 @@ class SelectPlan:
             return True
         return self.services.engine.irregular_values.for_tables(self.select.tables) != self.select.irregular
 
+    async def _lock_rows(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> list[set[KeyValues]]:
+        """Lock the rows that the query reads, if they need it. Returns as :func:`lock_rows` does."""
+        lock, limit = self._effective_lock(tx), None
+        if lock is None or self.locked_rows is None:
+            return []
+        if lock.skip_locked and self.offset_limit is not None and self.limits_locks:
+            offset, count = self.offset_limit(params)
+            limit = None if count is None else offset + count
+        return await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
+
     async def _run_buffered(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result:
-        columns = self.columns
-        assert columns is not None
-        locked = None
-        lock = self._effective_lock(tx)
-        if lock is not None and self.locked_rows is not None:
-            limit = None
-            if lock.skip_locked and self.offset_limit is not None and self.limits_locks:
-                offset, count = self.offset_limit(params)
-                limit = None if count is None else offset + count
-            locked = await lock_rows(self.locked_rows, lock, ctx, tx, params, self.services, limit)
-            for relation, keys in zip(self.locked_keys, locked, strict=False):
-                relation.keys = keys
+        locked = await self._lock_rows(ctx, tx, params)
+        for relation, keys in zip(self.locked_keys, locked, strict=False):
+            relation.keys = keys
         rows = await self._read_all(ctx, tx, params)
         if self.hidden_keys:
-            assert self.locked_rows is not None and locked is not None
-            rows = self._only_locked(rows, len(columns), locked)
+            rows = self._only_locked(rows, len(self.columns or ()), locked)
         return self.finish(rows, ctx, params)
 
     def finish(self, rows: list[Any], ctx: SessionContext, params: Sequence[Value]) -> Result:
@@ -409,8 +409,8 @@ class SelectPlan:
         relations = await load_system_tables(select.relations, ctx, self.services, params)
         find = partial(run_query, tx, select.sql, tables=select.tables, latest=latest, relations=relations)
         fetched = await StoredCallRunner(select, ctx, tx, self.services).run_until_resolved(params, find)
-        if self._has_stale_assumptions():
-            raise StalePlanError("the plan's assumptions about table values no longer hold")
+        if (stale := self._staleness_error(tx, newest=False)) is not None:
+            raise stale
         return fetched.rows
 
     def _only_locked(self, rows: list[Any], width: int, locked: list[set[KeyValues]]) -> list[Any]:
