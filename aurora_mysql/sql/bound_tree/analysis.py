@@ -9,7 +9,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 
-_RANDOM_FUNCTIONS = frozenset(("rand", "uuid", "uuid_short", "random_bytes"))
+RANDOM_FUNCTIONS = frozenset(("rand", "uuid", "uuid_short", "random_bytes"))
 
 
 def has_subquery(e: BoundExpr) -> bool:
@@ -19,7 +19,7 @@ def has_subquery(e: BoundExpr) -> bool:
 def is_random(e: BoundExpr) -> bool:
     """Return True if each evaluation of `e` may give another value."""
     return any(
-        part.operation in _RANDOM_FUNCTIONS
+        part.operation in RANDOM_FUNCTIONS
         or (
             isinstance(part, BoundSubquery) and isinstance(part.query, BoundSelect) and part.query.outer_row is not None
         )

@@ -50,4 +50,6 @@ class DeferredQuery:
         if exact is not None and builder.narrowed and self.has_set_operation:
             return exact  # the first branch may give rows before the second one fails
         sql, sources = builder.finish(written.sql)
-        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), written.optional_sort, exact)
+        if sort := written.optional_sort:  # It sorts by columns, so both forms have the same parameters.
+            sort = sort._replace(unsorted_sql=builder.finish(sort.unsorted_sql)[0])
+        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), sort, exact)

@@ -13,7 +13,6 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.functions.scalar.temporal_conversion import list_strings
 from aurora_mysql.sql.type_rules import types
 
 
@@ -51,9 +50,6 @@ def _bind_extreme(binder: Binder, e: FunctionCall) -> None:
     t = unify_branches(binder.context, e.args)
     e.type, e.keywords = types.INT if t.kind == "bool" else t.without_declaration(), (t,)
     e.is_date_string = t.kind == "string" and not kinds.isdisjoint(("date", "datetime"))
-    if e.is_date_string and "datetime" in kinds:
-        for arg in list_strings(e.args):
-            binder.context.pin(arg)  # The result has as many fractional digits as the literal.
 
 
 @row_rule("greatest", "least")

@@ -21,7 +21,6 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     string_sort_key,
 )
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_blob,
     as_double,
@@ -33,6 +32,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     with_sql,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, write_order_by
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size

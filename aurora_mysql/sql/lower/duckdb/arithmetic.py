@@ -9,7 +9,8 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.lower.duckdb import wide_decimals
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_double, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode

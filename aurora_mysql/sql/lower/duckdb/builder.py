@@ -14,9 +14,10 @@ from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
 from aurora_mysql.sql.type_rules import types
 
-_PLACEHOLDER = re.compile("\x01(\\d+|[WDS])\x01")
+#: A parameter, or else a mark that leaves no SQL (see `facts`).
+_PLACEHOLDER = re.compile("\x01(?:(\\d+|[WDS])|R|T[\\d ]*)\x01")
 
-#: The parameter sources behind the placeholders in `expression.WARN`, `expression.TODAY` and `expression.SESSION`.
+#: The parameter sources behind the placeholders in `WARN`, `TODAY` and `SESSION`.
 _MARKERS: dict[str, ParamSource] = {"W": warning_token, "D": Now(0, False), "S": warning_token}
 
 
@@ -38,8 +39,6 @@ class Builder:
     row_identity: list[str] | None = None
     #: The condition of WHERE, ON or HAVING is being lowered.
     is_in_condition: bool = False
-    #: The SQL of the referenced columns and variables that may hold strings of any length.
-    long_strings: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self._aliases = itertools.count(1)
@@ -59,16 +58,9 @@ class Builder:
                 self._numbers[source] = number
         return f"\x01{number}\x01"
 
-    def bind_session_value(self, source: SessionSource, t: types.SqlType, *, is_long: bool = False) -> TypedSql:
-        """Return the value that `source` reads in each execution. It `is_long` if it may be a string of any length."""
-        placeholder = self.param(source)
-        if is_long:
-            self.long_strings.add(placeholder)
-        return TypedSql(f"CAST({placeholder} AS {types.duckdb_type(t)})", t)
-
-    def may_be_long(self, sql: str) -> bool:
-        """Return True if `sql` references a string that may be as long as max_allowed_packet."""
-        return any(mention in sql for mention in self.long_strings)
+    def bind_session_value(self, source: SessionSource, t: types.SqlType) -> str:
+        """Return the SQL of the value that `source` reads in each execution."""
+        return f"CAST({self.param(source)} AS {types.duckdb_type(t)})"
 
     def sum_argument(self, n: TypedSql) -> str:
         """Return the SQL of `n` as the argument of a sum, in 64-bit arithmetic if the translation is optimistic."""
@@ -93,11 +85,7 @@ class Builder:
         order: dict[str, str] = {}
 
         def number(match: re.Match[str]) -> str:
-            name = match.group(1)
-            placeholder = order.get(name)
-            if placeholder is None:
-                placeholder = order[name] = f"${len(order) + 1}"
-            return placeholder
+            return order.setdefault(match[1], f"${len(order) + 1}") if match[1] else ""
 
         text = _PLACEHOLDER.sub(number, sql)
         return text, [_MARKERS[n] if n in _MARKERS else self.sources[int(n)] for n in order]

@@ -11,7 +11,6 @@ from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.coercibility import apply_collation
 from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_blob,
     as_boolean,
@@ -31,6 +30,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     with_sql,
     writes_operand_once,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide

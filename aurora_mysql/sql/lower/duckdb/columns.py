@@ -29,10 +29,11 @@ def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
     """Return the value of a column as the session sees it."""
     (sql, collated, key_sql, one_case), declared = lowering.names.columns[column], column.type.declared
     e = TypedSql(sql, column.type, collated, key_sql, name=column.name, origin=column, one_case=one_case)
+    lowering.record_table(column.relation)
     if collated and not is_implicit_collation(e.type.collation):
         e.sql, e.collated = strip_collation(sql), False
     if e.type.textual and (declared is None or declared.name not in _SHORT_STRING_TYPES):
-        lowering.builder.long_strings.add(sql)
+        lowering.facts.may_be_long = True
     if declared is not None and column.is_padded(lowering.settings):
         e.sql = f"rpad({e.sql}, {declared.length or 1}, ' ')"
     if column.is_converted_from_utc(lowering.settings):
@@ -51,6 +52,7 @@ def _lower_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
 
 @lowers("stored_column", shares_operands=False)
 def _lower_stored_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
+    lowering.record_table(node.origin.relation)
     return TypedSql(lowering.names.columns[node.origin].sql, node.type)
 
 

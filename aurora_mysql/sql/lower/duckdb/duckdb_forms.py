@@ -14,31 +14,18 @@ import re
 
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
 from aurora_mysql.sql.lower.duckdb import zero_dates
+from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN
 
 #: Arguments whose SQL is longer than this are not repeated.
 MAX_REPEATED_LENGTH = 400
-#: The placeholder in all SQL that may warn (`expression.WARN`). Such SQL must not be repeated.
-_WARNS = "\x01W\x01"
-#: Delimits a numbered placeholder that replaces the SQL of a long argument; see
-#: :mod:`aurora_mysql.sql.lower.duckdb.common_subexpressions`.
-SUBEXPRESSION_MARK = "\x02"
-
 _DAY = r"(000[1-9]|00[1-9][0-9]|0[1-9][0-9]{2}|[1-9][0-9]{3})-[0-9]{2}-[0-9]{2}"
 _TIME_OF_DAY = r"([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]"
 
 
-def is_random(sql: str) -> bool:
-    """Return True if each occurrence of `sql` would have another value."""
-    return "random()" in sql or "uuid()" in sql or "my_random_bytes(" in sql
-
-
 def may_repeat(*arguments: str) -> bool:
     """Return True if the SQL of these arguments may be written more than once."""
-    if sum(map(len, arguments)) > MAX_REPEATED_LENGTH:
-        return False
-    return not any(
-        _WARNS in argument or SUBEXPRESSION_MARK in argument or is_random(argument) for argument in arguments
-    )
+    sql = "".join(arguments)
+    return len(sql) <= MAX_REPEATED_LENGTH and not any(mark in sql for mark in (WARN, SUBEXPRESSION_MARK, RANDOM))
 
 
 def _fast_if_matches(value: str, pattern: str, fast: str, slow: str) -> str:

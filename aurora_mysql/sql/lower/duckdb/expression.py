@@ -12,6 +12,7 @@ from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, encode_zero_date
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
+from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN, SqlFacts
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
@@ -22,10 +23,6 @@ from aurora_mysql.sql.type_rules.types import SqlType
 
 _Converted = TypeVar("_Converted", str, "TypedSql")
 
-#: The placeholder for the session's diagnostics in calls of UDFs that may warn. `Builder.finish` binds it.
-WARN = "\x01W\x01"
-#: The placeholder for the session in calls of long-running UDFs that never warn.
-SESSION = "\x01S\x01"
 #: Midnight of the statement's day in the session's time zone.
 TODAY = "date_trunc('day', CAST(\x01D\x01 AS TIMESTAMP))"
 
@@ -60,6 +57,8 @@ class TypedSql(Typed):
     fitted_sql: str = ""
     #: Set for a column, or a substring of one, whose letters all have one case, so equality can be bytewise.
     one_case: SingleCase | None = None
+    #: Set by `Lowering.lower`. The result of a conversion has none.
+    facts: SqlFacts = field(default_factory=SqlFacts)
     #: The SQL of `BoundExpr.as_text`.
     as_text: TypedSql | None = field(default=None, init=False)
     #: Set for a DECIMAL whose scale depends on the row. A changed copy has the scale of its type.
@@ -88,8 +87,7 @@ def blob_literal(value: bytes) -> str:
 
 def is_long(sql: str) -> bool:
     """Return True if `sql` should be written only once, however often its value is used."""
-    is_marked = duckdb_forms.SUBEXPRESSION_MARK in sql
-    return len(sql) > duckdb_forms.MAX_REPEATED_LENGTH or is_marked or duckdb_forms.is_random(sql)
+    return len(sql) > duckdb_forms.MAX_REPEATED_LENGTH or SUBEXPRESSION_MARK in sql or RANDOM in sql
 
 
 def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Converted]:
@@ -316,11 +314,18 @@ def as_integer(e: TypedSql) -> str:
 def evaluate_once(value: str, form: Callable[[str], str]) -> str:
     """Apply `form` to `value`, writing `value` only once if it is long or may warn.
 
-    `form` may use only `value` and constants. DuckDB evaluates each occurrence of a constant, which repeats warnings.
+    `form` must not have a subquery. DuckDB evaluates each occurrence of a constant, which repeats warnings.
     """
     if WARN not in value and not is_long(value):
         return form(value)
     return f"list_transform([{value}], lambda once_: {form('once_')})[1]"
+
+
+def evaluate_each_once(operands: list[str], form: Callable[[list[str]], str]) -> str:
+    """Apply `form` within a lambda. Elsewhere DuckDB would join constants even in a branch that is not taken."""
+    fields = ", ".join(f"p{number}: {operand}" for number, operand in enumerate(operands))
+    parts = [f"struct_extract(parts_, 'p{number}')" for number in range(len(operands))]
+    return f"list_transform([{{{fields}}}], lambda parts_: {form(parts)})[1]"
 
 
 @writes_operand_once

@@ -32,6 +32,7 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
         # Equal strings may be spelled differently. The group shows the spelling of its first row.
         first = f"CASE WHEN GROUPING({key}) = 0 THEN first({e.sql}) END" if grouping.rollup else f"first({e.sql})"
         group.values.append(TypedSql(first, e.type) if needs_group_key(e) else value)
+        group.values[-1].facts = lowering.known[node].facts
         if not (is_redundant := node.origin in grouping.redundant):
             listed.append(key)
         if node.origin is not None:
@@ -57,11 +58,12 @@ def _lower_key(lowering: Lowering, node: GroupKey) -> TypedSql:
 @lowers(GroupedColumn, shares_operands=False)
 def _lower_column(lowering: Lowering, node: GroupedColumn) -> str | TypedSql:
     block, (column,) = lowering.names.blocks[node.block], node.args
+    e = lowering.lower(column)
     if (value := _get_group(lowering, node.block).columns.get(column.origin)) is not None:
         return value
     block.has_aggregate = True
     # DuckDB's any_value() skips NULLs, and so would combine the columns of different rows.
-    return f"first({lowering.lower(column).sql}{block.write_read_order() if node.is_ordered else ''})"
+    return f"first({e.sql}{block.write_read_order() if node.is_ordered else ''})"
 
 
 @lowers(RollupFlags, shares_operands=False)

@@ -28,7 +28,7 @@ def _lower_literal(lowering: Lowering, node: BoundLiteral) -> TypedSql:
         sql = f"CAST({builder.param(node.parameter)} AS {types.duckdb_type(node.type)})"
         return with_sql(node, sql, bind=builder.param)
     if node.type.textual and len(value) > _MAX_INLINE_BYTES:
-        return with_sql(node, builder.bind_session_value(lambda ctx, tx: value, node.type).sql)
+        return with_sql(node, builder.bind_session_value(lambda ctx, tx: value, node.type))
     e = with_sql(node, _write_constant(node))
     e.as_text = None if node.as_text is None else lowering.lower(node.as_text)
     return e
@@ -65,15 +65,15 @@ def _lower_introducer(lowering: Lowering, node: BoundExpr) -> str | TypedSql:
 
 @lowers(SessionValue)
 def _lower_session_value(lowering: Lowering, node: SessionValue) -> str:
-    return lowering.builder.bind_session_value(node.read, node.type, is_long=node.is_long).sql
+    lowering.facts.may_be_long = node.is_long
+    return lowering.builder.bind_session_value(node.read, node.type)
 
 
 @lowers(SuppliedValue)
 def _lower_supplied_value(lowering: Lowering, node: SuppliedValue) -> str:
     t = node.type
     placeholder = lowering.builder.param(ConvertedParam(node.index, _format_wide if t.kind == "wide" else _keep))
-    if t.textual:
-        lowering.builder.long_strings.add(placeholder)
+    lowering.facts.may_be_long = t.textual
     if t.kind == "wide":
         return f"my_wide(CAST({placeholder} AS VARCHAR))"
     return f"CAST({placeholder} AS {types.duckdb_type(t)})"
@@ -106,7 +106,7 @@ def _lower_assigned_value(lowering: Lowering, node: BoundExpr) -> TypedSql:
 def _lower_stored_call(lowering: Lowering, node: BoundStoredCall) -> str:
     duckdb_type = types.duckdb_type(node.type)
     returned = duckdb_type if duckdb_type in RESULT_TYPES else "DOUBLE" if duckdb_type == "FLOAT" else "VARCHAR"
-    sql = row_call_sql(RESULT_TYPES[returned], lowering.builder, node.number, lowering.lower_args(node))
+    sql = row_call_sql(RESULT_TYPES[returned], lowering, node.number, lowering.lower_args(node))
     if node.type.kind == "wide":
         return f"my_wide({sql})"
     return sql if duckdb_type == returned else f"CAST({sql} AS {duckdb_type})"

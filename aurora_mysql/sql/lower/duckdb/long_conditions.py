@@ -9,30 +9,41 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.lower.duckdb.short_circuit import referenced_tables
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundConnective, BoundIn
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
 
 #: From this many operands on, the optimizer dominates the run time.
 _OPERAND_THRESHOLD = 50
 
 
-def combine(op: str, parts: Sequence[str]) -> str:
+def combine(node: BoundConnective, parts: Sequence[TypedSql]) -> str:
+    """Join `parts`, which are the conditions for the arguments of `node`."""
     if len(parts) < _OPERAND_THRESHOLD:
-        return f"({f' {op} '.join(parts)})"
-    single_table = [len(referenced_tables(part)) < 2 and "SELECT " not in part for part in parts]
-    if op == "OR":
+        operands = [part.sql for part in parts]
+    elif node.operation == "or":
         operands = [
-            _hide_from_optimizer(part) if is_local and " AND " in part else part
-            for is_local, part in zip(single_table, parts, strict=True)
+            _hide_from_optimizer(part.sql) if _is_local(part) and _may_have_factors(arg) else part.sql
+            for arg, part in zip(node.args, parts, strict=True)
         ]
-        return f"({' OR '.join(operands)})"
-    operands = [part for is_local, part in zip(single_table, parts, strict=True) if not is_local]
-    by_table: dict[str, list[str]] = {}
-    for is_local, part in zip(single_table, parts, strict=True):
-        if is_local:
-            by_table.setdefault("".join(referenced_tables(part)), []).append(part)
-    for group in by_table.values():
-        operands += group if len(group) < _OPERAND_THRESHOLD else [_hide_from_optimizer(" AND ".join(group))]
-    return f"({' AND '.join(operands)})"
+    else:
+        operands = [part.sql for part in parts if not _is_local(part)]
+        by_table: dict[frozenset[int], list[str]] = {}
+        for part in filter(_is_local, parts):
+            by_table.setdefault(part.facts.tables, []).append(part.sql)
+        for group in by_table.values():
+            operands += group if len(group) < _OPERAND_THRESHOLD else [_hide_from_optimizer(" AND ".join(group))]
+    return f"({f' {node.operation.upper()} '.join(operands)})"
+
+
+def _is_local(part: TypedSql) -> bool:
+    return len(part.facts.tables) < 2 and not part.facts.has_subquery
+
+
+def _may_have_factors(e: BoundExpr) -> bool:
+    """Return True for a condition that may be written with AND."""
+    compares_rows = (isinstance(e, BoundComparison) and len(e.args) > 2) or (isinstance(e, BoundIn) and e.width > 1)
+    return compares_rows or e.operation in ("and", "or", "not", "between", "like")
 
 
 def _hide_from_optimizer(condition: str) -> str:

@@ -15,6 +15,7 @@ from aurora_mysql.sql.lower.duckdb.branches import lower_choice
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_double, as_number, with_sql
+from aurora_mysql.sql.lower.duckdb.facts import SqlFacts
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.operators import comparison_operands
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
@@ -82,6 +83,7 @@ def _lower_list_case(lowering: Lowering, node: ListCase) -> TypedSql:
     builder, (e, default) = lowering.builder, lowering.lower_args(node)
     subject, keys = _list_operands(builder, e, node.keys)
     results, alias = _bind_list(builder, node.results), builder.alias("l")
+    lowering.record_table(alias)
     lists = f"SELECT unnest({keys}) AS k, unnest({results}) AS v, generate_subscripts({keys}, 1) AS n"
     lookup = f"(SELECT arg_min({alias}.v, {alias}.n) FROM ({lists}) AS {alias} WHERE {alias}.k = {subject})"
     form = "{}" if default.type.kind == "null" else "coalesce({}, {})"
@@ -125,8 +127,7 @@ def _lower_repeated_call(lowering: Lowering, node: RepeatedCall) -> str:
     for e in node.level.walk():
         if e.param_index is not None and (position := positions.get(e.param_index)):
             lowering.known[e] = TypedSql(f"CAST({_LEVEL}[{position}] AS {types.duckdb_type(e.type)})", e.type)
-    lowering.known[node.accumulator] = with_sql(node.accumulator, _ACCUMULATOR)
-    lowering.builder.long_strings.add(_ACCUMULATOR)
+    lowering.known[node.accumulator] = with_sql(node.accumulator, _ACCUMULATOR, facts=SqlFacts(may_be_long=True))
     first, body = (
         strip_collation(e.sql) if e.collated else e.sql for e in map(lowering.lower, (*node.args, node.level))
     )

@@ -6,13 +6,18 @@ The other modules of this package register a rule for each kind of node with `@l
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery, ListCase, ListIn, MixedIn
 from aurora_mysql.sql.bound_tree.queries import BoundQuery
+from aurora_mysql.sql.bound_tree.relations import Relation
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.common_subexpressions import Subexpressions
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, with_sql
+from aurora_mysql.sql.lower.duckdb.facts import SUBEXPRESSION_MARK, SqlFacts, label_warnings
 from aurora_mysql.sql.lower.duckdb.names import QueryNames, QuerySql
 from aurora_mysql.sql.lower.duckdb.size_guard import UNCHECKED_LEVELS, guard_memory
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -21,6 +26,8 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 Rule = Callable[["Lowering", Any], str | TypedSql]
 _Rule = TypeVar("_Rule", bound=Rule)
 _RULES: dict[type[BoundExpr] | str, tuple[Rule, bool]] = {}
+#: The nodes whose own SQL has a subquery.
+SUBQUERY_NODES = (BoundSubquery, ListIn, ListCase, MixedIn, BoundMatch)
 
 
 def lowers(*kinds: type[BoundExpr] | str, shares_operands: bool = True) -> Callable[[_Rule], _Rule]:
@@ -37,6 +44,18 @@ def lowers(*kinds: type[BoundExpr] | str, shares_operands: bool = True) -> Calla
     return register
 
 
+@dataclass(slots=True)
+class _Frame:
+    """The state of lowering one node."""
+
+    shares_operands: bool = False
+    facts: SqlFacts = field(default_factory=SqlFacts)
+    #: The SQL has a subquery that no placeholder stands for.
+    shows_subquery: bool = False
+    #: The deepest nesting of string functions so far.
+    string_depth: int = 0
+
+
 class Lowering:
     """Lowers the expressions of one statement. `lower_query` lowers the queries within them."""
 
@@ -44,34 +63,51 @@ class Lowering:
         self, builder: Builder, planner: AccessPlanner, lower_query: Callable[[Lowering, BoundQuery], QuerySql]
     ) -> None:
         self.builder, self.settings, self._lower_query = builder, builder.settings, lower_query
-        self.shared = Subexpressions()
+        self._shared = Subexpressions()
         #: The SQL of the nodes that have been lowered, or that stand for a value from elsewhere.
         self.known: dict[BoundExpr, TypedSql] = {}
         self.names = QueryNames(planner)
-        #: The nesting depth of string functions in the most recently lowered expression.
-        self._string_depth = 0
+        self._frame = _Frame()
+        self._table_numbers: dict[Relation | str | None, int] = {}
+
+    @property
+    def facts(self) -> SqlFacts:
+        """The facts of the node that is being lowered. Each operand adds its own when it is lowered."""
+        return self._frame.facts
+
+    def record_table(self, table: Relation | str | None) -> None:
+        """Record that the current node reads a relation, or a table that only has an alias."""
+        if (number := self._table_numbers.setdefault(table, len(self._table_numbers))) not in self.facts.tables:
+            self.facts.tables |= {number}
 
     def lower(self, node: BoundExpr) -> TypedSql:
         """Return the SQL of an expression. Raises 1436 if it is nested too deeply for DuckDB."""
-        shared = self.shared
+        outer = self._frame
         if (e := self.known.get(node)) is None:
             rule, shares_operands = _RULES.get(type(node)) or _RULES[node.operation]
-            outer = shared.accepts_placeholder, self._string_depth
-            shared.accepts_placeholder, self._string_depth = shares_operands, 0
+            frame = self._frame = _Frame(shares_operands)
+            frame.shows_subquery = frame.facts.has_subquery = isinstance(node, SUBQUERY_NODES)
             result = rule(self, node)
-            e = with_sql(node, result) if isinstance(result, str) else result
-            e.has_literals = node.has_literals
-            if (
-                shares_operands
-                and node.args
-                and e.type.textual
-                and not (e.is_literal or e.origin or node.operation == "case")
-            ):
-                self._string_depth += 1
-                e = e if self._string_depth % UNCHECKED_LEVELS else guard_memory(e)
-            shared.accepts_placeholder, self._string_depth = outer[0], max(outer[1], self._string_depth)
-            e = self.known[node] = shared.finish(e, marked=False)
-        return shared.finish(e, marked=True) if shared.accepts_placeholder else e
+            e = self.known[node] = self._finish(node, with_sql(node, result) if isinstance(result, str) else result)
+            self._frame, outer.string_depth = outer, max(outer.string_depth, frame.string_depth)
+        outer.facts.add(e.facts)
+        if outer.shares_operands:
+            e = self._shared.abbreviate(e)
+            outer.shows_subquery |= e.facts.has_subquery and SUBEXPRESSION_MARK not in e.sql
+        return e
+
+    def _finish(self, node: BoundExpr, e: TypedSql) -> TypedSql:
+        """Give the result of a rule its facts, its memory check and the SQL of its long operands."""
+        frame = self._frame
+        frame.facts.add(e.facts)
+        e.has_literals, e.facts = node.has_literals, frame.facts
+        # A guard within a subquery must not read the outer row.
+        e.sql = label_warnings(e.sql, frozenset() if isinstance(node, BoundSubquery) else e.facts.tables)
+        is_computed = node.args and not (e.is_literal or e.origin or node.operation == "case")
+        if frame.shares_operands and is_computed and e.type.textual:
+            frame.string_depth += 1
+            e = e if frame.string_depth % UNCHECKED_LEVELS else guard_memory(e)
+        return self._shared.expand(e, allows_lambda=not frame.shows_subquery)
 
     def lower_args(self, node: BoundExpr) -> list[TypedSql]:
         return list(map(self.lower, node.args))
@@ -84,7 +120,7 @@ class Lowering:
         return as_boolean(e)
 
     def lower_query(self, query: BoundQuery) -> QuerySql:
-        outer, self.shared.accepts_placeholder = self.shared.accepts_placeholder, False
+        outer, self._frame.shares_operands = self._frame.shares_operands, False
         lowered = self._lower_query(self, query)
-        self.shared.accepts_placeholder = outer
+        self._frame.shares_operands = outer
         return lowered

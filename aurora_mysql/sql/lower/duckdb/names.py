@@ -18,9 +18,9 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 
 
 class OptionalSort(NamedTuple):
-    """The final clause of a join without ORDER BY and LIMIT, and the tables that the join reads completely."""
+    """For a join without ORDER BY and LIMIT: its SQL without the sort, and the tables that it reads completely."""
 
-    clause: str
+    unsorted_sql: str
     scanned: tuple[Table, ...]
 
 

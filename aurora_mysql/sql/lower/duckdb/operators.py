@@ -25,7 +25,6 @@ from aurora_mysql.sql.lower.duckdb import wide_decimals, zero_dates
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, duckdb_collation, strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_blob,
     as_datetime,
@@ -37,6 +36,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     writes_operand_once,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN, label_warnings
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
@@ -148,6 +148,12 @@ def comparison_operands(
     builder: Builder, a: TypedSql, c: TypedSql, operation: str = "=", *, is_listed: bool = False
 ) -> tuple[str, str]:
     """Convert both operands to the type in which MySQL compares them."""
+    left, right = _convert_operands(builder, a, c, operation, is_listed)
+    # For a hash join, the guard of a warning may read only the tables of its own side.
+    return label_warnings(left, a.facts.tables), label_warnings(right, c.facts.tables)
+
+
+def _convert_operands(builder: Builder, a: TypedSql, c: TypedSql, operation: str, is_listed: bool) -> tuple[str, str]:
     a, c = _round_to_float(builder, a, c), _round_to_float(builder, c, a)
     if a.type.kind == "null" or c.type.kind == "null":
         return (

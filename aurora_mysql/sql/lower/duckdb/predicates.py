@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundConnective, BoundIn, BoundIs
 from aurora_mysql.sql.lower.duckdb import long_conditions
 from aurora_mysql.sql.lower.duckdb.coercibility import adopt_left_collation, apply_collation, search_operand
-from aurora_mysql.sql.lower.duckdb.expression import as_boolean, as_number, zero_literal
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, as_number, zero_literal
 from aurora_mysql.sql.lower.duckdb.long_lists import folded_operand
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.operators import compare, compare_rows, convert_literal
@@ -26,8 +27,8 @@ from aurora_mysql.sql.type_rules.comparisons import (
 
 @lowers(BoundConnective, shares_operands=False)
 def _lower_connective(lowering: Lowering, node: BoundConnective) -> str:
-    op, sqls = node.operation.upper(), list(map(as_boolean, lowering.lower_args(node)))
-    return long_conditions.combine(op, guard_warnings(op, sqls, joining=node.is_in_join))
+    parts = [TypedSql(as_boolean(e), node.type, facts=e.facts) for e in lowering.lower_args(node)]
+    return long_conditions.combine(node, guard_warnings(node.operation.upper(), parts, joining=node.is_in_join))
 
 
 @lowers("not", "xor")
@@ -53,9 +54,11 @@ def _lower_is(lowering: Lowering, node: BoundIs) -> str:
 
 @lowers("between")
 def _lower_between(lowering: Lowering, node: BoundExpr) -> str:
-    e, *limits = prepare_between(
-        lowering.settings, lowering.lower_args(node), apply_collation, as_number, search_operand
-    )
+    def to_number(e: TypedSql) -> TypedSql:
+        return replace(as_number(e), facts=e.facts)
+
+    args = lowering.lower_args(node)
+    e, *limits = prepare_between(lowering.settings, args, apply_collation, to_number, search_operand)
     low, high = (compare(lowering.builder, op, e, limits[at], is_listed=True) for at, op in enumerate((">=", "<=")))
     return f"({low.sql} AND {high.sql})"
 

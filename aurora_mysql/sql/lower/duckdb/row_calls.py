@@ -6,14 +6,15 @@ from collections.abc import Sequence
 
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_number, as_string, round_to_display_scale
+from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 
 
-def row_call_sql(udf: str, builder: Builder, number: int, arguments: Sequence[TypedSql]) -> str:
+def row_call_sql(udf: str, lowering: Lowering, number: int, arguments: Sequence[TypedSql]) -> str:
     """Return the SQL for the statement's row call `number`."""
+    lowering.facts.has_row_call = True
     passed = "".join(f", {_argument(e)}" for e in arguments)
-    return f"{udf}(CAST({builder.param(_token)} AS BIGINT), CAST({number} AS BIGINT){passed})"
+    return f"{udf}(CAST({lowering.builder.param(_token)} AS BIGINT), CAST({number} AS BIGINT){passed})"
 
 
 def _token(ctx: SessionContext, _: Transaction | None) -> int:

@@ -7,60 +7,44 @@ another `k`. So a UDF that may warn gets ``CASE WHEN k = 'timeout' THEN <diagnos
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
+from dataclasses import replace
 
-from aurora_mysql.sql.lower.duckdb.expression import WARN
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.facts import WARN, replace_warnings
 
-#: A table alias in DuckDB SQL; see :meth:`aurora_mysql.sql.lower.duckdb.builder.Builder.alias`.
-_TABLE = re.compile(r"\b[a-z]+\d+(?=\.)")
-#: Operands that contain these are too expensive, or not allowed, to be evaluated twice.
-_NOT_REPEATABLE = ("SELECT ", "my_call_")
 #: The most operands that one guard repeats.
 _MAX_GUARDS = 8
 
 
-def guard_warnings(op: str, parts: Sequence[str], *, joining: bool) -> list[str]:
+def guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list[TypedSql]:
     """Return the operands of an AND or OR with warnings suppressed for rows that other operands decide.
 
     In an AND, all operands that can't warn act as guards, because MySQL tries indexed conditions first. In an OR, only
     earlier ones do. In a join condition (`joining`), a guard must not add a table to a call, or the hash join is lost.
     """
-    if not any(WARN in part for part in parts):
-        return list(parts)
-    quiet = [(i, p) for i, p in enumerate(parts) if WARN not in p and not any(word in p for word in _NOT_REPEATABLE)]
+    quiet = [(at, part) for at, part in enumerate(parts) if _can_guard(part)][:_MAX_GUARDS]
     guarded = []
     for index, part in enumerate(parts):
-        others = [p for i, p in quiet if op == "AND" or i < index][:_MAX_GUARDS]
-        guarded.append(_add_guards(part, others, op, joining) if others and WARN in part else part)
+        others = [other for at, other in quiet if op == "AND" or at < index]
+        guarded.append(_add_guards(part, others, op, joining) if others and WARN in part.sql else part)
     return guarded
 
 
-def _add_guards(part: str, others: list[str], op: str, joining: bool) -> str:
-    use_all = not joining and len(referenced_tables(part)) <= 1
+def _can_guard(part: TypedSql) -> bool:
+    """Return True if `part` may be evaluated twice. A subquery is too expensive, and a row call has side effects."""
+    return not (WARN in part.sql or part.facts.has_subquery or part.facts.has_row_call)
 
-    def guard(match: re.Match[str]) -> str:
-        call_tables = referenced_tables(_open_call_arguments(part, match.start()))
-        guards = others if use_all else [o for o in others if referenced_tables(o) <= call_tables]
-        if not guards:
-            return WARN
-        condition = f" {op} ".join(guards)
+
+def _add_guards(part: TypedSql, others: list[TypedSql], op: str, joining: bool) -> TypedSql:
+    use_all = not joining and len(part.facts.tables) <= 1
+
+    def guard(token: str, call_tables: frozenset[int]) -> str:
+        condition = f" {op} ".join(other.sql for other in others if use_all or other.facts.tables <= call_tables)
+        if not condition:
+            return token
         if op == "OR":
-            return f"CASE WHEN {condition} THEN CAST(0 AS BIGINT) ELSE {WARN} END"
-        return f"CASE WHEN {condition} THEN {WARN} ELSE CAST(0 AS BIGINT) END"
+            return f"CASE WHEN {condition} THEN CAST(0 AS BIGINT) ELSE {token} END"
+        return f"CASE WHEN {condition} THEN {token} ELSE CAST(0 AS BIGINT) END"
 
-    return re.sub(WARN, guard, part)
-
-
-def referenced_tables(sql: str) -> set[str]:
-    return set(_TABLE.findall(sql))
-
-
-def _open_call_arguments(sql: str, end: int) -> str:
-    """Return the arguments before `end` of the innermost call that is open at `end`."""
-    depth = 0
-    for start in range(end - 1, -1, -1):
-        depth += (sql[start] == ")") - (sql[start] == "(")
-        if depth < 0:
-            return sql[start:end]
-    return sql[:end]
+    return replace(part, sql=replace_warnings(part.sql, part.facts.tables, guard))

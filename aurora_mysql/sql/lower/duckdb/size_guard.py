@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from aurora_mysql.sql.lower.duckdb.expression import SESSION, WARN, TypedSql, evaluate_once
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, evaluate_once
+from aurora_mysql.sql.lower.duckdb.facts import SESSION, WARN
 from aurora_mysql.sql.udf.size_guard import ORDINARY_TEXT
 
 #: Nested string functions are checked once per this many levels, and only for strings above this many bytes.

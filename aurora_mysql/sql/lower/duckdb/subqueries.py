@@ -12,7 +12,8 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_json, is_long, with_sql
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, is_long, with_sql
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules import types
 
@@ -44,6 +45,7 @@ def _lower_scalar(lowering: Lowering, node: BoundSubquery) -> TypedSql:
 def _lower_comparison(lowering: Lowering, node: BoundSubquery) -> str:
     builder, op, query = lowering.builder, node.operator, lowering.lower_query(node.query)
     rows = f"({query.sql}) AS {(alias := builder.alias('v'))}"
+    lowering.record_table(alias)
     pairs = list(zip(lowering.lower_args(node), query.read_columns(alias), strict=True))
     if node.operation == "with_row":
         # A query without rows counts as a row of NULLs.

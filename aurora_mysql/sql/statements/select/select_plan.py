@@ -144,7 +144,7 @@ class SelectPlan:
         if (sort := query.optional_sort) is None:
             return
         if math.prod([await self.services.engine.table_sizes.rows(one) for one in sort.scanned]) > MAX_SORTED_JOIN_ROWS:
-            query.sql, query.optional_sort = query.sql.removesuffix(sort.clause), None
+            query.sql, query.optional_sort = sort.unsorted_sql, None
             self.encoding_sql = {}, {}
 
     async def _expects_many_rows(self, tx: Transaction) -> bool:

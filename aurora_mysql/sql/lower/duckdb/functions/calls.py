@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.sql.bound_tree.analysis import RANDOM_FUNCTIONS
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS, Function, Rules
@@ -12,7 +13,8 @@ from aurora_mysql.sql.lower.duckdb import expression
 from aurora_mysql.sql.lower.duckdb.binary_strings import to_byte_text
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.coercibility import search_operand, strip_inherited_collation
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, blob_literal, text_literal, with_sql
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, blob_literal, text_literal, with_sql
+from aurora_mysql.sql.lower.duckdb.facts import RANDOM, WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 
 
@@ -92,6 +94,7 @@ def _lower_call(lowering: Lowering, node: FunctionCall) -> TypedSql:
         return sql
     if sql is None:
         sql = call.udf_call() if function.sql is None else function.sql.format(*call.coerce())
+        sql = RANDOM + sql if node.operation in RANDOM_FUNCTIONS else sql
     if node.type.kind != "string":
         return with_sql(node, f"my_latin1_bytes({sql})" if node.is_bytewise and node.type.kind == "binary" else sql)
     result = with_sql(node, sql, one_case=args[0].one_case if function.keeps_characters else None)

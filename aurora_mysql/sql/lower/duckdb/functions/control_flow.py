@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
+from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
-from aurora_mysql.sql.lower.duckdb.operators import compare
+from aurora_mysql.sql.lower.duckdb.operators import compare, convert_literal
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -38,14 +39,15 @@ def _lower_extreme(call: SqlCall) -> str:
         return f"{unless_null} {name}({values}) END"
     # DuckDB's functions ignore collations.
     as_strings = f"my_{name}('{t.collation or CONNECTION_COLLATION}', {values})"
-    return f"{unless_null} {_extreme_date_sql(name, args, as_strings)} END" if call.node.is_date_string else as_strings
+    return f"{unless_null} {_extreme_date_sql(call, as_strings)} END" if call.node.is_date_string else as_strings
 
 
-def _extreme_date_sql(name: str, args: list[TypedSql], as_strings: str) -> str:
+def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
     """Compare dates with values that may be dates, and format the result.
 
     A value that is not a date sorts before every date. If such a value wins, the arguments are compared `as_strings`.
     """
+    name, args = call.name, call.args
     dates = [arg.type for arg in args if arg.type.kind in ("date", "datetime")]
     t = next((t for t in dates if t.kind == "datetime"), dates[0])
     invalid = "CAST('-infinity' AS TIMESTAMP)"
@@ -60,12 +62,21 @@ def _extreme_date_sql(name: str, args: list[TypedSql], as_strings: str) -> str:
     if t.kind == "date":
         result = as_string(TypedSql(f"CAST({extreme} AS DATE)", SqlType("date", zero=zero)))
     else:
-        result = as_string(TypedSql(extreme, SqlType("datetime", scale=max(map(_fraction_digits, args)), zero=zero)))
+        lengths = ", ".join(_write_datetime_length(call.builder, arg) for arg in args)
+        result = f"left({as_string(TypedSql(extreme, SqlType('datetime', scale=6, zero=zero)))}, greatest({lengths}))"
     return result if name == "greatest" else f"CASE WHEN {extreme} = {invalid} THEN {as_strings} ELSE {result} END"
 
 
-def _fraction_digits(arg: TypedSql) -> int:
-    """Return the fractional seconds precision of a value that is read as a datetime."""
-    if arg.type.kind == "string" and arg.is_literal and re.fullmatch(r"[\d :TZ+-]+(\.\d*)?", str(arg.constant)):
-        return min(len(str(arg.constant).partition(".")[2]), 6)
-    return 6 if arg.type.textual or arg.type.kind in ("double", "float") else min(arg.type.decimals, 6)
+def _write_datetime_length(builder: Builder, arg: TypedSql) -> str:
+    """Return the SQL of the length of `arg` as a datetime. Each execution measures its own string literals."""
+    if arg.type.kind == "string" and arg.is_literal:
+        return convert_literal(builder, arg, _measure_literal, "BIGINT")
+    return str(_measure_datetime(6 if arg.type.textual or arg.type.kind in ("double", "float") else arg.type.decimals))
+
+
+def _measure_literal(text: str) -> int:
+    return _measure_datetime(len(text.partition(".")[2]) if re.fullmatch(r"[\d :TZ+-]+(\.\d*)?", text) else 6)
+
+
+def _measure_datetime(fraction_digits: int) -> int:
+    return 20 + min(fraction_digits, 6) if fraction_digits else 19

@@ -6,7 +6,6 @@ from aurora_mysql.sql.functions.scalar.encoding import ENCRYPTION_MODE
 from aurora_mysql.sql.functions.scalar.formatting import NUMERAL
 from aurora_mysql.sql.functions.scalar.network import PACKED_ADDRESS
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_blob,
     as_double,
@@ -16,6 +15,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_unsigned,
     evaluate_once,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import COERCIONS, IMPLICIT_SQL, SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.type_rules import types

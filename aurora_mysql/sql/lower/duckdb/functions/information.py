@@ -12,7 +12,7 @@ from aurora_mysql.sql.type_rules import types
 
 def _call_for_row(call: SqlCall, *args: TypedSql) -> str:
     (number,) = call.node.keywords
-    return row_call_sql("my_call_int", call.builder, number, args)
+    return row_call_sql("my_call_int", call.lowering, number, args)
 
 
 lowers_call(*SESSION_CALLS)(lambda call: _call_for_row(call, *call.args))
@@ -23,7 +23,7 @@ def _lower_last_insert_id(call: SqlCall) -> str:
     if call.node.keywords:
         return as_unsigned(TypedSql(_call_for_row(call, TypedSql(as_integer(call.args[0]), types.INT)), types.INT))
     value = call.args[0].constant
-    return call.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT).sql
+    return call.builder.bind_session_value(lambda ctx, _: store_insert_id(ctx, value), types.UINT)
 
 
 @lowers_call("sleep")

@@ -8,7 +8,6 @@ from aurora_mysql.sql.functions.scalar.intervals import DATE_UNITS, MAX_YEARS, P
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.casts import cast_signed
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_calendar_datetime,
     as_datetime,
@@ -16,11 +15,13 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_integer,
     as_number,
     as_string,
+    evaluate_each_once,
     evaluate_once,
     numeric_operand,
     temporal_string,
     text_literal,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.type_rules import types
 
@@ -130,6 +131,8 @@ def _lower_timestampdiff(call: SqlCall) -> str:
     def difference(start: str, end: str) -> str:
         return duckdb_forms.timestampdiff(unit, start, end, f"my_timestampdiff('{unit}', {start}, {end})")
 
+    if call.lowering.facts.has_subquery:
+        return evaluate_each_once([start, end], lambda parts: difference(*parts))
     if WARN in start:
         return evaluate_once(start, lambda value: difference(value, end))
     return evaluate_once(end, lambda value: difference(start, value))

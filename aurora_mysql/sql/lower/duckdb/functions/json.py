@@ -8,7 +8,8 @@ from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import cast
 from aurora_mysql.sql.lower.duckdb.coercibility import strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_document, as_string, evaluate_once
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, as_string, evaluate_once
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES

@@ -18,7 +18,6 @@ from aurora_mysql.sql.functions.scalar.string_search import (
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
 from aurora_mysql.sql.lower.duckdb.binary_strings import to_byte_text
 from aurora_mysql.sql.lower.duckdb.expression import (
-    SESSION,
     TypedSql,
     as_blob,
     as_double,
@@ -27,6 +26,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     evaluate_once,
     text_literal,
 )
+from aurora_mysql.sql.lower.duckdb.facts import SESSION
 from aurora_mysql.sql.lower.duckdb.functions.calls import COERCIONS, IMPLICIT_SQL, SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
 from aurora_mysql.sql.type_rules import types

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
@@ -13,16 +13,16 @@ from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import check_utf8, convert_charset
 from aurora_mysql.sql.lower.duckdb.expression import (
-    SESSION,
-    WARN,
     TypedSql,
     as_blob,
     as_integer,
     as_string,
     bit_bytes,
+    evaluate_each_once,
     evaluate_once,
     text_literal,
 )
+from aurora_mysql.sql.lower.duckdb.facts import SESSION, SUBEXPRESSION_MARK, WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size, guard_padding, guard_size
 from aurora_mysql.sql.type_rules import types
@@ -52,10 +52,9 @@ def _lower_concat(call: SqlCall) -> str:
     if _count_built_strings(call.node.args) > 1:
         while len(operands) > _MAX_CHAIN_LENGTH:
             starts = range(0, len(operands), _MAX_CHAIN_LENGTH)
-            operands = [_evaluate_each_once(operands[at : at + _MAX_CHAIN_LENGTH], guarded) for at in starts]
-        return _evaluate_each_once(operands, guarded)
-    sql = _chain(" || ", operands)
-    return guarded(operands) if call.builder.may_be_long(call.lowering.shared.expand(sql)) else sql
+            operands = [evaluate_each_once(operands[at : at + _MAX_CHAIN_LENGTH], guarded) for at in starts]
+        return evaluate_each_once(operands, guarded)
+    return guarded(operands) if call.lowering.facts.may_be_long else _chain(" || ", operands)
 
 
 def _count_built_strings(args: Sequence[BoundExpr]) -> int:
@@ -76,13 +75,6 @@ def _builds_long_string(e: BoundExpr) -> bool:
     return e.operation in ("repeat", "space", "replace", "quote", "json_quote", "json_objectagg", "weight_string")
 
 
-def _evaluate_each_once(operands: list[str], form: Callable[[list[str]], str]) -> str:
-    """Apply `form` within a lambda. Elsewhere DuckDB would join constants even in a branch that is not taken."""
-    fields = ", ".join(f"p{number}: {operand}" for number, operand in enumerate(operands))
-    parts = [f"struct_extract(parts_, 'p{number}')" for number in range(len(operands))]
-    return f"list_transform([{{{fields}}}], lambda parts_: {form(parts)})[1]"
-
-
 def _chain(operator: str, operands: list[str]) -> str:
     while len(operands) > _MAX_CHAIN_LENGTH:
         groups = (operands[start : start + _MAX_CHAIN_LENGTH] for start in range(0, len(operands), _MAX_CHAIN_LENGTH))
@@ -101,11 +93,10 @@ def _lower_concat_ws(call: SqlCall) -> str:
         return guard_packet_size("concat_ws", size, size, join(parts))
 
     operands = list(map(as_string, call.args))
-    may_be_long = call.builder.may_be_long(call.lowering.shared.expand(" ".join(operands)))
     if len(operands) > _MAX_CHAIN_LENGTH:  # DuckDB is slow to plan a struct with many fields
         return guarded(operands)
-    if may_be_long or _count_built_strings(call.node.args):
-        return _evaluate_each_once(operands, guarded)
+    if call.lowering.facts.may_be_long or _count_built_strings(call.node.args):
+        return evaluate_each_once(operands, guarded)
     return join(operands)
 
 
@@ -147,13 +138,11 @@ def _lower_pad(call: SqlCall) -> str | None:
 
 @lowers_call("replace")
 def _lower_replace(call: SqlCall) -> str:
-    old, new = as_string(call.args[1]), as_string(call.args[2])
-    if duckdb_forms.SUBEXPRESSION_MARK in call.args[0].sql and _never_grows(
-        call.args[1].constant, call.args[2].constant
-    ):
-        return f"replace({as_string(call.args[0])}, {old}, {new})"
+    value, old, new = map(as_string, call.args)
+    if SUBEXPRESSION_MARK in call.args[0].sql and _never_grows(call.args[1].constant, call.args[2].constant):
+        return f"replace({value}, {old}, {new})"
 
-    def guarded(value: str) -> str:
+    def guarded(value: str, old: str, new: str) -> str:
         sql = f"replace({value}, {old}, {new})"
         if not (call.args[2].is_literal and call.args[2].type.kind == "string"):
             # An empty search string replaces nothing, even if the replacement is NULL.
@@ -161,7 +150,9 @@ def _lower_replace(call: SqlCall) -> str:
         sizes = f"strlen({value}), strlen(replace({value}, {old}, '')), strlen({old}), strlen({new})"
         return guard_size(f"strlen({value}) * strlen({new})", f"my_replace_fits({sizes}, {SESSION})", sql)
 
-    return evaluate_once(as_string(call.args[0]), guarded)
+    if any(call.lowering.known[arg].facts.has_subquery for arg in call.node.args[1:]):
+        return evaluate_each_once([value, old, new], lambda parts: guarded(*parts))
+    return evaluate_once(value, lambda once: guarded(once, old, new))
 
 
 def _never_grows(old: Any, new: Any) -> bool:

@@ -8,7 +8,6 @@ from aurora_mysql.sql.functions.scalar.numeric import read_constant_integer
 from aurora_mysql.sql.functions.scalar.substrings import MAX_POSITION
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_integer,
     as_string,
@@ -17,6 +16,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     with_sql,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 
 #: The longest SQL of the arguments that SUBSTRING's native form repeats.

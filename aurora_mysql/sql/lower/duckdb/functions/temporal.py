@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_calendar_date,
     as_calendar_datetime,
@@ -18,6 +17,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     zero_literal,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.functions.temporal_conversion import temporal_string_sql
 from aurora_mysql.sql.type_rules import types

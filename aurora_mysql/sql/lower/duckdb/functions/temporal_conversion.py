@@ -13,7 +13,6 @@ from aurora_mysql.sql.functions.scalar.temporal_conversion import (
 )
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.expression import (
-    WARN,
     TypedSql,
     as_calendar_datetime,
     as_date,
@@ -25,6 +24,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     temporal_string,
     text_literal,
 )
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.functions.intervals import null_on_overflow
 from aurora_mysql.sql.type_rules import types

@@ -41,7 +41,10 @@ def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
     result = _RULES[type(query)](lowering, query)
     if definitions:
         keyword = "WITH RECURSIVE" if any(isinstance(cte, BoundRecursion) for _, cte in query.ctes) else "WITH"
-        result.sql, result.row = f"{keyword} {', '.join(definitions)} {result.sql}", None
+        clause = f"{keyword} {', '.join(definitions)} "
+        result.sql, result.row = clause + result.sql, None
+        if sort := result.optional_sort:
+            result.optional_sort = sort._replace(unsorted_sql=clause + sort.unsorted_sql)
     return result
 
 

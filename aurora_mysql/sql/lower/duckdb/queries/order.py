@@ -96,10 +96,10 @@ def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:
     return items, exported
 
 
-def find_optional_sort(plan: BlockPlan, clause: str) -> OptionalSort | None:
+def find_optional_sort(plan: BlockPlan, unsorted_sql: str) -> OptionalSort | None:
     searches = [loop.search for _, loop in plan.loops.list_reads()]
     scanned = tuple(search.table for search in searches if search is not None and not search.is_restricted)
-    return OptionalSort(clause, scanned) if scanned and len(searches) > 1 else None
+    return OptionalSort(unsorted_sql, scanned) if scanned and len(searches) > 1 else None
 
 
 def write_count(builder: Builder, count: tree.Expr) -> str:

@@ -6,20 +6,18 @@ For example, ``SELECT a FROM t`` becomes ``SELECT r1."a" AS c1 FROM t7 AS r1 ORD
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.sql.bound_tree.analysis import has_subquery, is_random
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
-from aurora_mysql.sql.bound_tree.fulltext import BoundMatch
 from aurora_mysql.sql.bound_tree.groups import BoundWindow
-from aurora_mysql.sql.bound_tree.operators import BoundSubquery, ListCase, ListIn, MixedIn
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
 from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
-from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
 from aurora_mysql.sql.lower.duckdb.names import ColumnSql, QueryNames, QuerySql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.lower.duckdb.queries.order import (
@@ -51,11 +49,6 @@ def lower_select(lowering: Lowering, select: BoundSelect) -> QuerySql:
 
 def _list_row_keys(names: QueryNames, select: BoundSelect) -> list[str]:
     return [names.columns[c].sql for table in list_tables(select.sources) for c in table.columns if c.identifies_row]
-
-
-def _may_reorder_rows(e: BoundExpr) -> bool:
-    """Return True for a node that DuckDB computes with a window or a subquery."""
-    return isinstance(e, BoundSubquery | BoundWindow | ListIn | ListCase | MixedIn | BoundMatch)
 
 
 class _SelectWriter:
@@ -139,11 +132,9 @@ class _SelectWriter:
         elif terms and not sort_keys and (page := self._try_qualify_page(terms)):
             query.sql += page + write_order_by(terms)
         else:
+            if terms and select.is_top and not (explicit or select.group or select.reads.limit or limit):
+                query.optional_sort = find_optional_sort(lowering.names.planner.plan(select.reads), query.sql)
             query.sql += write_order_by(terms) + limit
-            if terms and select.is_top and not (explicit or select.group or select.reads.limit):
-                query.optional_sort = find_optional_sort(
-                    lowering.names.planner.plan(select.reads), write_order_by(terms)
-                )
         return query
 
     def _select_texts(self, terms: list[SortTerm]) -> list[SortTerm]:
@@ -170,7 +161,7 @@ class _SelectWriter:
             or not isinstance(table, StoredTable)
         ):
             return ""
-        if any(_may_reorder_rows(part) for e in select.items for part in e.walk()):
+        if any(isinstance(part, (BoundWindow, *SUBQUERY_NODES)) for e in select.items for part in e.walk()):
             return ""
         if any(isinstance(key, int) and select.items[key - 1].origin is None for key, _ in terms):
             return ""
@@ -233,9 +224,11 @@ class _SelectWriter:
 
     def _write_distinct_on(self) -> str:
         """Return the DISTINCT ON clause that compares the select items as MySQL does."""
-        # DuckDB refuses a bare literal, so a computed item that is its own key is named by its position.
-        keys = (
-            str(number) if (key := group_key(e)) == e.sql and e.origin is None and not e.collated else key
-            for number, e in enumerate(self._values, 1)
-        )
+        keys = []
+        for number, e in enumerate(self._values, 1):
+            # DuckDB refuses a bare literal here, even with COLLATE.
+            if group_key(e) == e.sql and e.origin is None and not e.collated:
+                keys.append(str(number))
+            else:
+                keys.append(group_key(e if e.facts.tables else replace(e, sql=f"coalesce({e.sql}, NULL)")))
         return f"DISTINCT ON ({', '.join(keys)})"

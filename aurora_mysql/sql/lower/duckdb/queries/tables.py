@@ -18,7 +18,8 @@ from aurora_mysql.sql.bound_tree.queries import (
     SystemTableRead,
 )
 from aurora_mysql.sql.lower.duckdb import operators
-from aurora_mysql.sql.lower.duckdb.expression import WARN, TypedSql, as_document, text_literal
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, text_literal
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import ColumnSql, QueryNames, QuerySql, RelationSql
 from aurora_mysql.sql.type_rules import types

@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import pytest
 
-from aurora_mysql.sql.lower.duckdb.expression import WARN
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql
+from aurora_mysql.sql.lower.duckdb.facts import WARN, SqlFacts, label_warnings
 from aurora_mysql.sql.lower.duckdb.short_circuit import guard_warnings
+from aurora_mysql.sql.type_rules import types
 
-MAY_WARN = f"(my_num(r1.v, {WARN}) < 5)"
-OTHER = f"(my_num(r2.v, {WARN}) = r1.id)"
+FIRST, SECOND = frozenset((1,)), frozenset((2,))
+MAY_WARN = label_warnings(f"(my_num(r1.v, {WARN}) < 5)", FIRST)
+OTHER = label_warnings(f"(my_num(r2.v, {WARN}) = r1.id)", SECOND)
+FACTS = {
+    "(r2.a = 1)": SqlFacts(SECOND),
+    OTHER: SqlFacts(FIRST | SECOND),
+    "EXISTS (SELECT 1)": SqlFacts(has_subquery=True),
+    "my_call_int(1, 2)": SqlFacts(has_row_call=True),
+}
 
 
 def _with_guard(call: str, guard: str, *, left_out: bool = False) -> str:
-    listening, deaf = WARN, "CAST(0 AS BIGINT)"
+    listening, deaf = label_warnings(WARN, SECOND if call == OTHER else FIRST), "CAST(0 AS BIGINT)"
     first, second = (deaf, listening) if left_out else (listening, deaf)
-    return call.replace(WARN, f"CASE WHEN {guard} THEN {first} ELSE {second} END")
+    return call.replace(listening, f"CASE WHEN {guard} THEN {first} ELSE {second} END")
 
 
 @pytest.mark.parametrize(
@@ -37,4 +46,5 @@ def _with_guard(call: str, guard: str, *, left_out: bool = False) -> str:
     ],
 )
 def test_warnings_are_guarded_by_earlier_conditions(op: str, parts: list[str], joining: bool, made: list[str]) -> None:
-    assert guard_warnings(op, parts, joining=joining) == made
+    operands = [TypedSql(sql, types.BOOL, facts=FACTS.get(sql, SqlFacts(FIRST))) for sql in parts]
+    assert [e.sql for e in guard_warnings(op, operands, joining=joining)] == made
