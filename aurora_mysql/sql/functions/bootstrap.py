@@ -17,16 +17,10 @@ from aurora_mysql.sql.udf import (  # noqa: F401
     temporal_strings,
     wide_decimals,
 )
-from aurora_mysql.sql.udf.registry import install
+from aurora_mysql.sql.udf.registry import install, vector_udf
 
+for _name, _function in VECTOR_KEYS.items():
+    vector_udf(_name, ["VARCHAR"], "BLOB")(_function)
+vector_udf("my_sort_key", ["VARCHAR", "VARCHAR"], "BLOB")(compute_named_keys)
 
-def install_sort_keys(connection: duckdb.DuckDBPyConnection) -> None:
-    """Register the vectorized UDFs that compute sort keys."""
-    for name, function in VECTOR_KEYS.items():
-        connection.create_function(name, function, ["VARCHAR"], "BLOB", type="arrow", null_handling="special")
-    connection.create_function(
-        "my_sort_key", compute_named_keys, ["VARCHAR", "VARCHAR"], "BLOB", type="arrow", null_handling="special"
-    )
-
-
-bootstrap: list[Callable[[duckdb.DuckDBPyConnection], None]] = [install, install_sort_keys]
+bootstrap: list[Callable[[duckdb.DuckDBPyConnection], None]] = [install]

@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.sql.functions import (
-    any_value,  # noqa: F401
-    documents,  # noqa: F401
-    fulltext,  # noqa: F401
-    scalar,  # noqa: F401
-    spatial,  # noqa: F401
-)
+from aurora_mysql.sql.functions import documents, scalar, spatial  # noqa: F401
 from aurora_mysql.sql.functions.aggregates import AGGREGATE_SYNONYMS, is_aggregate_name
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS, Function, Volatility
 

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation, localcontext
 from typing import Any
 
-from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
+from aurora_mysql.catalog.values.json_format import dump_json
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.udf.json import loads
+from aurora_mysql.sql.udf.json import loads, parse_argument
 from aurora_mysql.sql.udf.json_path import find
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal import zone
@@ -71,14 +71,8 @@ def json_table(document: str, specification: str) -> list[list[str | None]]:
         MySQLError: 3141 for an invalid document; 3665, 3666 and 3156 for ERROR ON EMPTY and ERROR ON ERROR.
     """
     path, columns = _specification(specification)
-    try:
-        value = parse_json(document)
-    except JsonError as error:
-        raise mysql_error(3141, 1, "json_table", error.reason, error.position, "") from None
-    rows: list[list[str | None]] = []
-    for number, item in enumerate(find(value, path), 1):
-        rows += _rows(item, number, columns)
-    return rows
+    items = find(parse_argument(document, 1, "json_table"), path)
+    return [row for number, item in enumerate(items, 1) for row in _rows(item, number, columns)]
 
 
 def _rows(item: Any, number: int, columns: tuple[TableColumn, ...]) -> list[list[str | None]]:

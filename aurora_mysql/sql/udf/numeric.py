@@ -135,10 +135,8 @@ def double_text(value: float, width: int = 331) -> str:
         return "0"
     if not math.isfinite(value):
         raise mysql_error(1690, "DOUBLE", "expression")
-    digits = repr(value)
-    _mantissa, _, exponent_text = digits.partition("e")
-    number = Decimal(digits)
-    exponent = int(exponent_text) if exponent_text else number.adjusted()
+    number = Decimal(repr(value))
+    exponent = number.adjusted()
     if -15 <= exponent < 15 or (exponent == 15 and value % 1):
         text = format(number, "f")
         text = text.rstrip("0").rstrip(".") if "." in text else text
@@ -189,15 +187,8 @@ def short_double_text(value: float) -> str:
     return double_text(value, 23)
 
 
-@udf("my_fitted_dstr", ["DOUBLE", "BIGINT"], "VARCHAR")
-def fitted_double_text(value: float, chars: int) -> str:
-    """Format a DOUBLE for a string column of `chars` characters."""
-    return format_fitted(value, chars)
-
-
-@udf("my_fixed", ["DOUBLE", "BIGINT"], "VARCHAR")
-def my_fixed(value: float, decimals: int) -> str:
-    return format_fixed(value, decimals)
+udf("my_fitted_dstr", ["DOUBLE", "BIGINT"], "VARCHAR")(format_fitted)
+udf("my_fixed", ["DOUBLE", "BIGINT"], "VARCHAR")(format_fixed)
 
 
 @udf("my_fstr", ["FLOAT"], "VARCHAR")

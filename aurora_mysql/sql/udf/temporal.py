@@ -72,9 +72,8 @@ def to_time(text: str, warn: int) -> dt.timedelta | None:
     return value
 
 
-@udf("my_time_text", ["INTERVAL", "BIGINT"], "VARCHAR")
-def my_time_text(value: dt.timedelta, digits: int) -> str:
-    return time_text(value, digits)
+udf("my_time_text", ["INTERVAL", "BIGINT"], "VARCHAR")(time_text)
+udf("my_truncate_time", ["INTERVAL", "BIGINT"], "INTERVAL")(truncate_fraction)
 
 
 @udf("my_no_date", ["TIMESTAMP", "BOOLEAN", "BIGINT"], "TIMESTAMP")
@@ -109,11 +108,6 @@ def round_datetime(value: dt.datetime | str, digits: int) -> dt.datetime | str |
 @udf("my_truncate_datetime", ["TIMESTAMP", "BIGINT"], "TIMESTAMP")
 def truncate_datetime(value: dt.datetime | str, digits: int) -> dt.datetime | dt.timedelta | str | None:
     return round_datetime(value, digits) if isinstance(value, str) else truncate_fraction(value, digits)
-
-
-@udf("my_truncate_time", ["INTERVAL", "BIGINT"], "INTERVAL")
-def truncate_time(value: dt.timedelta, digits: int) -> dt.datetime | dt.timedelta:
-    return truncate_fraction(value, digits)
 
 
 @udf("my_round_time", ["INTERVAL", "BIGINT"], "INTERVAL")
@@ -163,19 +157,13 @@ def interval_parts(amount: str, unit: str, warn: int) -> tuple[int, Decimal] | N
     return _simple_unit(value, unit)
 
 
-_MICROS = {"DAY": 86_400_000_000, "HOUR": 3_600_000_000, "MINUTE": 60_000_000, "SECOND": 1_000_000, "MICROSECOND": 1}
+#: The length of each simple interval unit.
+UNIT_MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
+UNIT_US = {unit: dt.timedelta(**{f"{unit.lower()}s": 1}) // _MICRO for unit in ("WEEK", *_UNITS[2:])}
 
 
 def _simple_unit(value: Decimal, unit: str) -> tuple[int, Decimal]:
-    if unit == "YEAR":
-        return int(value) * 12, Decimal(0)
-    if unit == "QUARTER":
-        return int(value) * 3, Decimal(0)
-    if unit == "MONTH":
-        return int(value), Decimal(0)
-    if unit == "WEEK":
-        return 0, value * 7 * _MICROS["DAY"]
-    return 0, value * _MICROS[unit]
+    return (int(value) * UNIT_MONTHS[unit], Decimal(0)) if unit in UNIT_MONTHS else (0, value * UNIT_US[unit])
 
 
 def add_months(timestamp: dt.datetime, months: int) -> dt.datetime | None:
@@ -234,15 +222,14 @@ def date_add_text(text: str, amount: str, unit: str, sign: int, warn: int) -> st
 @udf("my_timestampdiff", ["VARCHAR", "TIMESTAMP", "TIMESTAMP"], "BIGINT")
 def timestampdiff(unit: str, first: dt.datetime, second: dt.datetime) -> int:
     micros = (second - first) // _MICRO
-    if unit in ("MONTH", "QUARTER", "YEAR"):
+    if unit in UNIT_MONTHS:
         low, high = (first, second) if second >= first else (second, first)
         months = (high.year - low.year) * 12 + high.month - low.month
         if (high.day, time_of(high)) < (low.day, time_of(low)):
             months -= 1
-        months = months // {"MONTH": 1, "QUARTER": 3, "YEAR": 12}[unit]
+        months //= UNIT_MONTHS[unit]
         return months if second >= first else -months
-    size = 7 * _MICROS["DAY"] if unit == "WEEK" else _MICROS[unit]
-    return abs(micros) // size * (1 if micros >= 0 else -1)
+    return abs(micros) // UNIT_US[unit] * (1 if micros >= 0 else -1)
 
 
 def year_and_week(timestamp: dt.date, mode: int) -> tuple[int, int]:
@@ -402,14 +389,10 @@ def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedel
 @udf("my_int_datetime", ["DOUBLE", "BIGINT"], "TIMESTAMP")
 def number_to_datetime(number: float, warn: int) -> dt.datetime | None:
     """Convert a number of the form YYMMDD, YYYYMMDD, YYMMDDhhmmss or YYYYMMDDhhmmss."""
-    timestamp = None if number < 0 else _number_to_datetime(int(number))
+    timestamp = None if number < 0 else parse_datetime(_with_century(int(number)))
     if timestamp is None:
         conversion_warning(warn, 1292, f"Incorrect datetime value: '{double_text(number)}'")
     return timestamp
-
-
-def _number_to_datetime(whole: int) -> dt.datetime | None:
-    return parse_datetime(_with_century(whole))
 
 
 def _with_century(number: int) -> str:

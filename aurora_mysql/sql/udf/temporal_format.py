@@ -6,7 +6,9 @@ import calendar
 import datetime as dt
 import re
 import string
+from collections.abc import Callable
 from dataclasses import replace
+from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
@@ -15,7 +17,7 @@ from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal import first_week_start, year_and_week
 
 _EPOCH = dt.datetime(1970, 1, 1)
-_MICRO = dt.timedelta(microseconds=1)
+_SPECIFIER = re.compile("%(.)", re.DOTALL)
 _DAYS = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"]
 
 
@@ -27,16 +29,7 @@ def date_format(timestamp: dt.datetime | str, pattern: str) -> str | None:
     """Return NULL if the pattern needs a field that a zero date lacks, such as the name of month 0."""
     if isinstance(timestamp, str):
         return _format_zero(decode_zero_date(timestamp), pattern)
-    parts, i = [], 0
-    while i < len(pattern):
-        c = pattern[i]
-        i += 1
-        if c != "%" or i >= len(pattern):
-            parts.append(c)
-            continue
-        parts.append(_format_specifier(timestamp, pattern[i], timestamp.hour))
-        i += 1
-    return "".join(parts)
+    return _SPECIFIER.sub(lambda code: _format_field(timestamp, code[1]), pattern)
 
 
 @udf("my_locale_date_format", ["TIMESTAMP", "VARCHAR", "VARCHAR"], "VARCHAR")
@@ -53,7 +46,7 @@ def locale_date_format(timestamp: dt.datetime | str, pattern: str, locale_name: 
             return names[code][timestamp.weekday()]
         return specifier[0]
 
-    return date_format(timestamp, re.sub(r"(?s)%(.)", insert_name, pattern))
+    return date_format(timestamp, _SPECIFIER.sub(insert_name, pattern))
 
 
 #: Specifiers that are undefined for a zero date: weekdays, the day of the year, and weeks.
@@ -64,85 +57,52 @@ def _format_zero(zero: ZeroDate, pattern: str) -> str | None:
     if _CALENDAR_SPECIFIER.search(pattern) or (not zero.month and re.search(r"%[Mb]", pattern)):
         return None
     time = _EPOCH + zero.time_of_day()
-    fields = {"Y": f"{zero.year:04d}", "y": f"{zero.year % 100:02d}", "m": f"{zero.month:02d}", "c": str(zero.month)}
-    fields |= {"d": f"{zero.day:02d}", "e": str(zero.day), "D": _ordinal(zero.day)}
-    if zero.month:
-        fields |= {"M": calendar.month_name[zero.month], "b": calendar.month_abbr[zero.month]}
-    return re.sub(
-        r"%(.)", lambda f: fields.get(f[1]) or _format_specifier(time, f[1], time.hour), pattern, flags=re.DOTALL
-    )
+    return _SPECIFIER.sub(lambda code: _format_field(zero if code[1] in "YymcMbdeD" else time, code[1]), pattern)
 
 
-def _format_specifier(m: dt.datetime, code: str, hours: int) -> str:
-    hour12 = (m.hour + 11) % 12 + 1
-    match code:
-        case "Y":
-            return f"{m.year:04d}"
-        case "y":
-            return f"{m.year % 100:02d}"
-        case "m":
-            return f"{m.month:02d}"
-        case "c":
-            return str(m.month)
-        case "M":
-            return calendar.month_name[m.month]
-        case "b":
-            return calendar.month_abbr[m.month]
-        case "d":
-            return f"{m.day:02d}"
-        case "e":
-            return str(m.day)
-        case "D":
-            return _ordinal(m.day)
-        case "H":
-            return f"{hours:02d}"
-        case "k":
-            return str(hours)
-        case "h" | "I":
-            return f"{hour12:02d}"
-        case "l":
-            return str(hour12)
-        case "i":
-            return f"{m.minute:02d}"
-        case "s" | "S":
-            return f"{m.second:02d}"
-        case "f":
-            return f"{m.microsecond:06d}"
-        case "p":
-            return "AM" if m.hour < 12 else "PM"
-        case "r":
-            return f"{hour12:02d}:{m.minute:02d}:{m.second:02d} {'AM' if m.hour < 12 else 'PM'}"
-        case "T":
-            return f"{hours:02d}:{m.minute:02d}:{m.second:02d}"
-        case "W":
-            return _DAYS[m.weekday()]
-        case "a":
-            return _DAYS[m.weekday()][:3]
-        case "w":
-            return str((m.weekday() + 1) % 7)
-        case "j":
-            return f"{m.timetuple().tm_yday:03d}"
-        case "U":
-            return f"{year_and_week(m.date(), 0)[1]:02d}"
-        case "u":
-            return f"{year_and_week(m.date(), 1)[1]:02d}"
-        case "V":
-            return f"{year_and_week(m.date(), 2)[1]:02d}"
-        case "v":
-            return f"{year_and_week(m.date(), 3)[1]:02d}"
-        case "X":
-            return f"{year_and_week(m.date(), 2)[0]:04d}"
-        case "x":
-            return f"{year_and_week(m.date(), 3)[0]:04d}"
-    return code
+#: The text for each specifier. Those of the year, the month and the day also take a `ZeroDate`.
+_FIELDS: dict[str, Callable[[Any], str]] = {
+    "Y": lambda m: f"{m.year:04d}",
+    "y": lambda m: f"{m.year % 100:02d}",
+    "m": lambda m: f"{m.month:02d}",
+    "c": lambda m: str(m.month),
+    "M": lambda m: calendar.month_name[m.month],
+    "b": lambda m: calendar.month_abbr[m.month],
+    "d": lambda m: f"{m.day:02d}",
+    "e": lambda m: str(m.day),
+    "D": lambda m: _ordinal(m.day),
+    "H": lambda m: f"{m.hour:02d}",
+    "k": lambda m: str(m.hour),
+    **dict.fromkeys("hI", lambda m: f"{m.hour % 12 or 12:02d}"),
+    "l": lambda m: str(m.hour % 12 or 12),
+    "i": lambda m: f"{m.minute:02d}",
+    **dict.fromkeys("sS", lambda m: f"{m.second:02d}"),
+    "f": lambda m: f"{m.microsecond:06d}",
+    "p": lambda m: "AM" if m.hour < 12 else "PM",
+    "r": lambda m: f"{m:%I:%M:%S} {_format_field(m, 'p')}",
+    "T": lambda m: f"{m:%H:%M:%S}",
+    "W": lambda m: _DAYS[m.weekday()],
+    "a": lambda m: _DAYS[m.weekday()][:3],
+    "w": lambda m: str(m.isoweekday() % 7),
+    "j": lambda m: f"{m.timetuple().tm_yday:03d}",
+    "U": lambda m: f"{year_and_week(m, 0)[1]:02d}",
+    "u": lambda m: f"{year_and_week(m, 1)[1]:02d}",
+    "V": lambda m: f"{year_and_week(m, 2)[1]:02d}",
+    "v": lambda m: f"{year_and_week(m, 3)[1]:02d}",
+    "X": lambda m: f"{year_and_week(m, 2)[0]:04d}",
+    "x": lambda m: f"{year_and_week(m, 3)[0]:04d}",
+}
+
+
+def _format_field(moment: dt.datetime | ZeroDate, code: str) -> str:
+    return _FIELDS[code](moment) if code in _FIELDS else code
 
 
 def time_format(value: dt.timedelta, pattern: str) -> str:
-    micros = abs(value // _MICRO)
-    hours = micros // 3_600_000_000
-    timestamp = _EPOCH + dt.timedelta(microseconds=micros % 86_400_000_000)
+    hours, time = abs(value) // dt.timedelta(hours=1), _EPOCH + abs(value) % dt.timedelta(days=1)
+    with_hours = {"H": f"{hours:02d}", "k": str(hours), "T": f"{hours:02d}:{time.minute:02d}:{time.second:02d}"}
     sign = "-" if value < dt.timedelta(0) else ""
-    return sign + re.sub(r"%(.)", lambda f: _format_specifier(timestamp, f.group(1), hours), pattern)
+    return sign + re.sub("%(.)", lambda code: with_hours.get(code[1]) or _format_field(time, code[1]), pattern)
 
 
 _MONTHS = calendar.month_name[1:]
@@ -223,9 +183,7 @@ def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
                 return None
             values["d"] = int(match.group(1))
             position = match.end()
-        elif code == "%":
-            if text[position : position + 1] != "%":
-                return None
+        elif code == text[position] == "%":
             position += 1
         else:
             return None

@@ -7,7 +7,7 @@ from functools import partial
 
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
-from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, declare, first_length
+from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, declare, first_length, special
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.udf.registry import udf
@@ -22,6 +22,8 @@ _coalescing("coalesce", arity=(1, UNLIMITED))
 _coalescing("ifnull", arity=2)
 declare("nullif", arity=2, max_length=first_length, passes_argument=True)
 declare("name_const", arity=2)
+# ANY_VALUE exempts its argument from ONLY_FULL_GROUP_BY.
+special("any_value", arity=1, max_length=first_length, passes_argument=True)
 
 
 @builtin("isnull", args=(ANY,), returns=types.BOOL, sql="({0} IS NULL)", handles_null=True)

@@ -40,10 +40,6 @@ from aurora_mysql.sql.udf.registry import udf
 LOCATE_START = Parameter("BIGINT")
 
 
-def fold_case(value: str, case_sensitive: bool) -> str:
-    return value if case_sensitive else collation_key(value, CONNECTION_COLLATION)
-
-
 @builtin(
     "locate",
     args=(STRING, STRING, LOCATE_START, CASE_SENSITIVE),
@@ -148,7 +144,7 @@ def _field_in(*values: str | None) -> int:
 
 @udf("my_field", None, "BIGINT", nulls=True)
 def _field(*values: str | float | None) -> int:
-    needle, *candidates = (fold_case(value, False) if isinstance(value, str) else value for value in values)
+    needle, *candidates = (collation_key(v, CONNECTION_COLLATION) if isinstance(v, str) else v for v in values)
     return candidates.index(needle) + 1 if needle is not None and needle in candidates else 0
 
 
@@ -192,6 +188,8 @@ def soundex(value: str) -> str:
     return result.ljust(4, "0")
 
 
+# `core/native/src/inverted/` parses the search string of MATCH and ranks the rows, for both executors.
+special("match", syntax={exp.MatchAgainst: ("expressions",)})
 special("weight_string", syntax={exp.WeightString: ("this",)}, max_length=unbounded_length)
 
 

@@ -135,13 +135,7 @@ def _pad(name: str, value: str, length: int, padding: str, warn: int) -> str | N
 
 def _list_padding_pins(args: Sequence[Typed]) -> Sequence[Typed]:
     _, length, padding = args
-    if (
-        length.is_literal
-        and length.type.kind == "int"
-        and padding.is_literal
-        and padding.type.kind == "string"
-        and padding.value
-    ):
+    if length.is_literal and length.type.kind == "int" and isinstance(padding.value, str) and padding.value:
         return args[1:] if 0 <= length.value <= MAX_UNGUARDED_PADDING else [length]
     return ()
 

@@ -73,11 +73,7 @@ _part_of_string = partial(builtin, returns=SAME_STRING, keeps_characters=True, m
 
 def _list_delimiter_pins(args: Sequence[BoundExpr]) -> Sequence[Typed]:
     delimiter, count = args[1], find_integer_literal(args[2])
-    return (
-        (delimiter, count)
-        if delimiter.is_literal and delimiter.type.kind == "string" and delimiter.value and count.is_literal
-        else ()
-    )
+    return (delimiter, count) if isinstance(delimiter.value, str) and delimiter.value and count.is_literal else ()
 
 
 @_part_of_string(

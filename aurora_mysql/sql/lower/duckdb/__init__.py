@@ -1,1 +1,1 @@
-"""Writes the DuckDB SQL of each operator and cast, when the binder visits it."""
+"""Writes the DuckDB SQL of a bound statement, when the statement first needs it."""

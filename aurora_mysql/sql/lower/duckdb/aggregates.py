@@ -10,15 +10,14 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, wide_decimals, zero_dates
 from aurora_mysql.sql.lower.duckdb.bits import lower_bit_aggregate
-from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.coercibility import strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
     collated_sql,
     group_key,
     needs_group_key,
     sort_key,
     string_sort_key,
+    strip_inherited_collation,
 )
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
@@ -34,6 +33,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 )
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.names import BlockSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, write_order_by
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
 from aurora_mysql.sql.type_rules import types

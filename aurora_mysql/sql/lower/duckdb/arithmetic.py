@@ -106,14 +106,8 @@ def _wide_product(x: TypedSql, y: TypedSql, t: SqlType) -> str:
     second = min(int_digits2, free_digits - first)
     if first < 1 or second < 1 or t.scale != scale1 + scale2:
         return slow
-    sides = []
-    for e, int_digits, used_digits, scale in ((x, int_digits1, first, scale1), (y, int_digits2, second, scale2)):
-        sides.append(
-            _as_decimal_sql(e)
-            if used_digits == int_digits
-            else f"TRY_CAST({e.sql} AS DECIMAL({used_digits + scale},{scale}))"
-        )
-    left, right = sides
+    left = _as_decimal_sql(x) if first == int_digits1 else f"TRY_CAST({x.sql} AS DECIMAL({first + scale1},{scale1}))"
+    right = _as_decimal_sql(y) if second == int_digits2 else f"TRY_CAST({y.sql} AS DECIMAL({second + scale2},{scale2}))"
     if max(first + scale1, second + scale2) <= _NARROW_DIGITS:
         left = f"CAST({left} AS DECIMAL({_NARROW_DIGITS + 1},{scale1}))"
     return f"COALESCE(CAST({left} * {right} AS {types.duckdb_type(t)}), {slow})"

@@ -12,8 +12,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.lower.duckdb.arithmetic import narrow_branches
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
-from aurora_mysql.sql.lower.duckdb.coercibility import search_operand, strip_inherited_collation
-from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import search_operand, strip_collation, strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
     BranchText,
     TypedSql,
@@ -70,7 +69,7 @@ def _lower_case(lowering: Lowering, node: BoundCase) -> TypedSql:
     if node.has_subject:
         subject = lowering.lower(node.args[0])
         pairs = (prepare_case(subject, e, search_operand) for e in tested)
-        conditions = [compare(lowering.builder, "=", *pair, is_listed=True).sql for pair in pairs]
+        conditions = [compare(lowering.builder, "=", *pair, is_listed=True) for pair in pairs]
     else:
         # Unlike other conditions, these convert a JSON value to a number.
         conditions = [as_boolean(as_number(e) if e.type.kind == "json" else e) for e in tested]

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, Charset, get_charset
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
 from aurora_mysql.sql.bound_tree.operators import ColumnConversion
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
-from aurora_mysql.sql.lower.duckdb.coercibility import apply_collation
-from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import apply_collation, strip_collation
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
@@ -101,7 +102,7 @@ def _cast_to_other(rules: DateRules, e: TypedSql, node: BoundCast) -> str:
             )
         case "decimal":
             e = numeric_operand(e, whole=False)
-            return _cast_wide(e, t) if t.kind == "wide" else _cast_decimal(e, t).sql
+            return _cast_wide(e, t) if t.kind == "wide" else _cast_decimal(e, t)
         case "float":
             return f"CAST({as_double(e)} AS FLOAT)"
         case "date":
@@ -135,98 +136,63 @@ def _cast_year(e: TypedSql) -> str:
 @writes_operand_once
 def cast_signed(e: TypedSql) -> str:
     """Convert to BIGINT as CAST AS SIGNED does: unsigned values above the range wrap to negative ones."""
-    if e.type.kind in ("string", "json"):
-        e = numeric_operand(e)
     if e.type.textual:
         return duckdb_forms.string_to_integer(as_string(e), f"my_int({as_string(e)}, {WARN})")
     n = as_number(e)
     if n.type.kind == "uint":
-        return (
-            f"CAST(CASE WHEN {n.sql} > 9223372036854775807 "
-            f"THEN CAST({n.sql} AS HUGEINT) - 18446744073709551616 ELSE CAST({n.sql} AS HUGEINT) END AS BIGINT)"
-        )
-    if n.type.kind == "double":
-        rounded = f"round_even({n.sql}, 0)"
-        return (
-            f"CASE WHEN {n.sql} >= 9223372036854775807e0 THEN 9223372036854775807 "
-            f"WHEN {n.sql} <= -9223372036854775808e0 THEN CAST('-9223372036854775808' AS BIGINT) "
-            f"ELSE CAST({rounded} AS BIGINT) END"
-        )
-    if (n.type.kind in ("decimal", "wide") and types.decimal_digits(n.type)[0] > 18) or n.type.kind == "wide":
-        value = f"my_wide_integer({n.sql})" if n.type.kind == "wide" else n.sql
-        return (
-            f"CASE WHEN {value} >= 9223372036854775807 THEN 9223372036854775807 "
-            f"WHEN {value} <= -9223372036854775808 THEN CAST('-9223372036854775808' AS BIGINT) "
-            f"ELSE CAST({value} AS BIGINT) END"
-        )
-    return f"CAST({n.sql} AS BIGINT)"
+        value = f"CAST({n.sql} AS HUGEINT)"
+        return f"CAST(CASE WHEN {n.sql} > {2**63 - 1} THEN {value} - {2**64} ELSE {value} END AS BIGINT)"
+    return f"CAST({n.sql} AS BIGINT)" if n.type.kind == "int" else as_integer(n)
 
 
-@writes_operand_once
 def _cast_unsigned(e: TypedSql) -> str:
-    if e.type.kind in ("string", "json", "binary"):
+    if e.type.textual:
         return f"my_uint({as_string(e)}, {WARN})"
     n = as_number(e)
-    if n.type.kind == "uint":
-        return n.sql
-    return as_unsigned(n)
+    return n.sql if n.type.kind == "uint" else as_unsigned(n)
 
 
 @writes_operand_once
-def _cast_decimal(e: TypedSql, t: SqlType) -> TypedSql:
+def _cast_decimal(e: TypedSql, t: SqlType) -> str:
     duckdb_type = types.duckdb_type(t)
     if e.is_date_string:
         e = as_number(e)
     if e.type.kind in ("string", "json", "binary"):
         slow = f"CAST(my_dec({as_string(e)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
-        return TypedSql(duckdb_forms.string_to_decimal(as_string(e), t.precision, t.scale, slow), t)
+        return duckdb_forms.string_to_decimal(as_string(e), t.precision, t.scale, slow)
     n = as_number(e)
     if n.type.kind == "wide":
-        return TypedSql(f"CAST(my_dec({as_string(n)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})", t)
+        return f"CAST(my_dec({as_string(n)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
     int_digits, _ = types.decimal_digits(n.type) if n.type.kind != "double" else (99, 0)
     fits = int_digits < t.precision - t.scale or (int_digits == t.precision - t.scale and n.type.scale <= t.scale)
     if fits and n.type.kind == "decimal":
-        return TypedSql(f"CAST({n.sql} AS {duckdb_type})", t)
+        return f"CAST({n.sql} AS {duckdb_type})"
     clamped = f"CAST(my_dec({as_exact_string(n)}, {t.precision}, {t.scale}, {WARN}) AS {duckdb_type})"
-    return TypedSql(f"COALESCE(TRY_CAST({n.sql} AS {duckdb_type}), {clamped})", t)
+    return f"COALESCE(TRY_CAST({n.sql} AS {duckdb_type}), {clamped})"
+
+
+_CONVERSIONS: dict[str, Callable[[TypedSql], str]] = {
+    "string": lambda e: as_string(as_number(e) if e.type.kind == "bit" else e),
+    "json": as_json,
+    "binary": as_blob,
+    "double": as_double,
+    "int": as_integer,
+    "wide": as_wide,
+    "datetime": as_datetime,
+    "date": as_date,
+    "time": as_time,
+    "bool": as_boolean,
+}
 
 
 def cast_to(e: TypedSql, t: SqlType) -> str:
     """Convert `e` to the DuckDB type of `t`, the common type of several branches."""
     if e.type.kind == "null":
         return f"CAST(NULL AS {types.duckdb_type(t)})"
-    match t.kind:
-        case "string":
-            return as_string(as_number(e) if e.type.kind == "bit" else e)
-        case "json":
-            return as_json(e)
-        case "binary":
-            return as_blob(e)
-        case "double":
-            return as_double(e)
-        case "int":
-            return as_integer(e)
-        case "uint" | "bit":
-            return e.sql if e.type.kind in ("uint", "bit") else f"CAST({as_number(e).sql} AS UBIGINT)"
-        case "decimal":
-            if (
-                e.type.kind == "decimal"
-                and (e.type.precision, e.type.scale) == (t.precision, t.scale)
-                and e.type.display_scale is None
-            ):
-                return e.sql
-            return f"CAST({as_number(e).sql} AS DECIMAL({t.precision},{t.scale}))"
-        case "wide":
-            return as_wide(e)
-        case "datetime":
-            return as_datetime(e)
-        case "date":
-            return as_date(e)
-        case "time":
-            return as_time(e)
-        case "bool":
-            return as_boolean(e)
-    return e.sql
+    if t.kind in ("uint", "bit", "decimal"):
+        is_same = types.duckdb_type(e.type) == types.duckdb_type(t) and e.type.display_scale is None
+        return e.sql if is_same else f"CAST({as_number(e).sql} AS {types.duckdb_type(t)})"
+    return _CONVERSIONS[t.kind](e) if t.kind in _CONVERSIONS else e.sql
 
 
 @lowers("collate")

@@ -15,6 +15,7 @@ import re
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN
+from aurora_mysql.sql.udf.temporal import UNIT_MONTHS, UNIT_US
 
 #: Arguments whose SQL is longer than this are not repeated.
 MAX_REPEATED_LENGTH = 400
@@ -81,7 +82,7 @@ def double_to_string(value: str, slow: str) -> str:
 
 
 def locate(needle: str, haystack: str, *, exact: bool, slow: str) -> str:
-    """Translate LOCATE() without a start position. For ASCII strings, lower() is all the folding needed."""
+    """Lower LOCATE() without a start position. For ASCII strings, lower() is all the folding needed."""
     if exact:
         return f"instr({haystack}, {needle})"
     if not may_repeat(needle, haystack):
@@ -91,7 +92,7 @@ def locate(needle: str, haystack: str, *, exact: bool, slow: str) -> str:
 
 
 def substring_index(value: str, delimiter: str, count: int) -> str:
-    """Translate SUBSTRING_INDEX() for a non-empty delimiter and a non-zero count."""
+    """Lower SUBSTRING_INDEX() for a non-empty delimiter and a non-zero count."""
     parts = f"string_split({value}, {delimiter})"
     if abs(count) == 1:
         return f"{parts}[{count}]"
@@ -103,7 +104,7 @@ _DIGITS = {"Y": ("%Y", 4), "m": ("%m", 2), "d": ("%d", 2), "H": ("%H", 2), "i": 
 
 
 def str_to_date(value: str, pattern: str, slow: str) -> str:
-    """Translate STR_TO_DATE() with a literal, all-numeric format that includes year, month and day."""
+    """Lower STR_TO_DATE() with a literal, all-numeric format that includes year, month and day."""
     codes = re.findall(r"%(.)", pattern)
     separators = re.sub(r"%.", "", pattern)
     is_numeric = set(codes) <= _DIGITS.keys() and len(set(codes)) == len(codes) and {"Y", "m", "d"} <= set(codes)
@@ -117,7 +118,7 @@ def str_to_date(value: str, pattern: str, slow: str) -> str:
 
 
 def week(timestamp: str, mode: int, slow: str) -> str:
-    """Translate WEEK() for the modes that count from the start of the year, and for ISO 8601."""
+    """Lower WEEK() for the modes that count from the start of the year, and for ISO 8601."""
     if mode == 3:
         return f"weekofyear({timestamp})"
     if mode not in (0, 1, 4, 5) or not may_repeat(timestamp):
@@ -141,18 +142,13 @@ def yearweek(timestamp: str, mode: int, slow: str) -> str:
     return f"{fast} WHEN year({timestamp}) > 1 THEN {before} ELSE {slow} END"
 
 
-_UNITS_US = {"WEEK": 7 * 86_400_000_000, "DAY": 86_400_000_000, "HOUR": 3_600_000_000, "MINUTE": 60_000_000}
-_UNITS_US |= {"SECOND": 1_000_000, "MICROSECOND": 1}
-_MONTHS = {"MONTH": 1, "QUARTER": 3, "YEAR": 12}
-
-
 def timestampdiff(unit: str, first: str, second: str, slow: str) -> str:
-    """Translate TIMESTAMPDIFF(): the number of complete units from `first` to `second`."""
+    """Lower TIMESTAMPDIFF(): the number of complete units from `first` to `second`."""
     if not may_repeat(first, second):
         return slow
-    if unit in _UNITS_US:
-        return f"((epoch_us({second}) - epoch_us({first})) // {_UNITS_US[unit]})"
-    if unit not in _MONTHS:
+    if unit in UNIT_US:
+        return f"((epoch_us({second}) - epoch_us({first})) // {UNIT_US[unit]})"
+    if unit not in UNIT_MONTHS:
         return slow
 
     def months(timestamp: str) -> str:
@@ -164,7 +160,7 @@ def timestampdiff(unit: str, first: str, second: str, slow: str) -> str:
     between = f"{months(second)} - {months(first)}"
     early = f"CASE WHEN {second} >= {first} AND {rest(second)} < {rest(first)} THEN 1"
     late = f"WHEN {second} < {first} AND {rest(second)} > {rest(first)} THEN -1 ELSE 0 END"
-    return f"(({between} - {early} {late}) // {_MONTHS[unit]})"
+    return f"(({between} - {early} {late}) // {UNIT_MONTHS[unit]})"
 
 
 #: The highest power of ten that a DOUBLE represents exactly.
@@ -172,7 +168,7 @@ _EXACT_POWER = 22
 
 
 def round_double(value: str, places: int, *, half: bool, slow: str) -> str:
-    """Translate ROUND() (if `half`) or TRUNCATE() of a DOUBLE with MySQL's arithmetic (my_double_round)."""
+    """Lower ROUND() (if `half`) or TRUNCATE() of a DOUBLE with MySQL's arithmetic (my_double_round)."""
     if not 0 <= places <= _EXACT_POWER or not may_repeat(value):
         return slow
     power = f"{10**places}e0"
@@ -188,7 +184,7 @@ _MEMBER = re.compile(r"\$(\.[A-Za-z_][A-Za-z0-9_]*)+")
 
 
 def json_member(document: str, path: object, slow: str) -> str:
-    """Translate JSON_EXTRACT() on a valid document for a literal path of unquoted member names."""
+    """Lower JSON_EXTRACT() on a valid document for a literal path of unquoted member names."""
     if not isinstance(path, str) or not _MEMBER.fullmatch(path) or not may_repeat(document):
         return slow
     kind = f"json_type({document}, '{path}')"
@@ -217,7 +213,7 @@ def json_tagged(tag: JsonTag, value: str) -> str:
 
 
 def json_length(document: str, slow: str) -> str:
-    """Translate JSON_LENGTH() on a valid document, without a path."""
+    """Lower JSON_LENGTH() on a valid document, without a path."""
     if not may_repeat(document):
         return slow
     members = f"WHEN 'OBJECT' THEN len(json_keys({document}))"
@@ -226,7 +222,7 @@ def json_length(document: str, slow: str) -> str:
 
 
 def json_quote(value: str) -> str:
-    """Translate JSON_QUOTE(). Only strings with quotes, backslashes or control characters need the UDF."""
+    """Lower JSON_QUOTE(). Only strings with quotes, backslashes or control characters need the UDF."""
     simple = f"""CASE WHEN regexp_matches({value}, '["\\\\[:cntrl:]]') THEN my_json_quote({value})"""
     return f"{simple} ELSE '\"' || {value} || '\"' END"
 
@@ -239,7 +235,7 @@ def json_double(value: str) -> str:
 
 
 def json_unquote(value: str) -> str:
-    """Translate JSON_UNQUOTE(). Only quoted strings with escapes need the UDF."""
+    """Lower JSON_UNQUOTE(). Only quoted strings with escapes need the UDF."""
     inner = "substr(json_, 2, length(json_) - 2)"
     quoted = f"suffix(json_, '\"') AND length(json_) > 1 AND NOT contains(json_, '\\') AND NOT contains({inner}, '\"')"
     simple = f"CASE WHEN NOT prefix(json_, '\"') THEN json_ WHEN {quoted} THEN {inner}"

@@ -1,4 +1,4 @@
-"""`TypedSql`, the result of translating an expression, and MySQL's implicit conversions between types."""
+"""`TypedSql`, the result of lowering an expression, and MySQL's implicit conversions between types."""
 
 from __future__ import annotations
 
@@ -303,12 +303,16 @@ def as_integer(e: TypedSql) -> str:
         # A string converts to its leading integer.
         return duckdb_forms.string_to_integer(as_string(e), f"my_int({as_string(e)}, {_get_token(e)})")
     n = as_number(e)
-    if n.type.kind != "double" and types.decimal_digits(n.type)[0] <= _SAFE_BIGINT_DIGITS:
+    if n.type.kind not in ("double", "wide") and types.decimal_digits(n.type)[0] <= _SAFE_BIGINT_DIGITS:
         return f"CAST({n.sql} AS BIGINT)"
     forms = {"wide": f"my_wide_integer({n.sql})", "uint": n.sql, "double": f"round_even({n.sql}, 0)"}
     value = forms.get(n.type.kind, f"round({n.sql})")
-    low, high = -(2**63), 2**63 - 1
-    return f"CASE WHEN {value} >= {high} THEN {high} WHEN {value} <= {low} THEN {low} ELSE CAST({value} AS BIGINT) END"
+    return _clamp(value, 2**63 - 1, f"CAST({value} AS BIGINT)")
+
+
+def _clamp(value: str, high: int, within: str) -> str:
+    """Return `within` where `value` is between the lowest BIGINT and `high`, and else the nearer of the two."""
+    return f"CASE WHEN {value} >= {high} THEN {high} WHEN {value} <= {-(2**63)} THEN {-(2**63)} ELSE {within} END"
 
 
 def evaluate_once(value: str, form: Callable[[str], str]) -> str:
@@ -339,19 +343,15 @@ def as_unsigned(e: TypedSql) -> str:
         # An unsigned column may be stored in a signed type.
         return f"CAST({n.sql} AS UBIGINT)"
     if n.type.kind == "int":
-        return f"CAST((CAST({n.sql} AS HUGEINT) + 18446744073709551616) % 18446744073709551616 AS UBIGINT)"
-    if n.type.kind == "double":
+        rounded = n.sql
+    elif n.type.kind == "double":
         # As a signed 64-bit integer, clamped to its range.
-        low, high = "-9223372036854775808", "9223372036854775807"
-        clamped = f"CASE WHEN {n.sql} >= {high} THEN {high} WHEN {n.sql} <= {low} THEN {low}"
-        rounded = f"{clamped} ELSE CAST(round_even({n.sql}, 0) AS HUGEINT) END"
-        return f"CAST((CAST({rounded} AS HUGEINT) + 18446744073709551616) % 18446744073709551616 AS UBIGINT)"
-    rounded = f"my_wide_integer({n.sql})" if n.type.kind == "wide" else f"CAST(round({n.sql}) AS HUGEINT)"
-    if types.decimal_digits(n.type)[0] > 19:
-        top = "18446744073709551615"
-        low = "-9223372036854775808"
-        rounded = f"CASE WHEN {rounded} > {top} THEN {top} WHEN {rounded} < {low} THEN {low} ELSE {rounded} END"
-    return f"CAST((CAST({rounded} AS HUGEINT) + 18446744073709551616) % 18446744073709551616 AS UBIGINT)"
+        rounded = _clamp(n.sql, 2**63 - 1, f"CAST(round_even({n.sql}, 0) AS HUGEINT)")
+    else:
+        rounded = f"my_wide_integer({n.sql})" if n.type.kind == "wide" else f"CAST(round({n.sql}) AS HUGEINT)"
+        if types.decimal_digits(n.type)[0] > 19:
+            rounded = _clamp(rounded, 2**64 - 1, rounded)
+    return f"CAST((CAST({rounded} AS HUGEINT) + {2**64}) % {2**64} AS UBIGINT)"
 
 
 @writes_operand_once
@@ -366,15 +366,8 @@ def as_boolean(e: TypedSql) -> str:
     if e.type.kind == "time":
         return f"({e.sql} <> INTERVAL 0 SECOND)"
     if e.type.temporal:
-        return f"CASE WHEN {e.sql} IS NOT NULL THEN {_not_zero(e)} END"
+        return f"({e.sql} <> {zero_literal(e.type.kind)})"
     return f"({as_number(e).sql} <> 0)"
-
-
-def _not_zero(e: TypedSql) -> str:
-    """Return a condition that is true unless the date or datetime is all zeros."""
-    if not e.type.zero:
-        return "TRUE"
-    return f"({e.sql} <> {zero_literal(e.type.kind)})"
 
 
 def zero_literal(kind: str) -> str:
@@ -392,14 +385,12 @@ def temporal_string(e: TypedSql) -> str:
 @writes_operand_once
 def as_calendar_datetime(e: TypedSql) -> str:
     """Convert to a TIMESTAMP for calendar functions. Invalid dates and zero dates become NULL."""
-    if e.type.zero:
+    if e.type.zero or e.is_date_string:
         return zero_dates.null_if_zero(as_datetime(e), "datetime")
     if e.type.temporal or e.type.kind == "null":
         return as_datetime(e)
     if e.type.numeric:
         return f"my_int_datetime({as_double(e)}, {WARN})"
-    if e.is_date_string:
-        return zero_dates.null_if_zero(as_datetime(e), "datetime")
     return duckdb_forms.string_to_datetime(temporal_string(e), f"my_datetime({temporal_string(e)}, {WARN})")
 
 
@@ -483,9 +474,7 @@ def _format_json(e: TypedSql) -> str:
             quoted = evaluate_once(f"'base64:type{code}:' || {lines}", duckdb_forms.json_quote)
             return duckdb_forms.json_tagged(JsonTag.BIT if e.type.kind == "bit" else JsonTag.BLOB, quoted)
         case "double" | "float":
-            return evaluate_once(
-                e.sql if e.type.kind == "double" else f"CAST({e.sql} AS DOUBLE)", duckdb_forms.json_double
-            )
+            return evaluate_once(as_double(e), duckdb_forms.json_double)
         case "decimal" | "wide":
             return duckdb_forms.json_tagged(JsonTag.DECIMAL, as_string(e))
         case "date":

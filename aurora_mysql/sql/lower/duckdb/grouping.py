@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupedColumn, GroupKey, RollupFlags
 from aurora_mysql.sql.bound_tree.tree import Block
-from aurora_mysql.sql.lower.duckdb.blocks import GroupSql
 from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, group_key, needs_group_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, round_to_display_scale, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.names import GroupSql
 from aurora_mysql.sql.type_rules.collations import is_ci
 
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.sql.bound_tree.operators import BoundLike
-from aurora_mysql.sql.lower.duckdb.coercibility import search_operand
-from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise
+from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, search_operand
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_string, evaluate_once, text_literal
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION, is_binary_operation, is_ci

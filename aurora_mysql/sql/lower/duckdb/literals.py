@@ -7,15 +7,13 @@ from decimal import Decimal
 
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue, SuppliedValue
-from aurora_mysql.sql.bound_tree.operators import BoundStoredCall, ChangingNumber
+from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.lower.duckdb.casts import convert_charset
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_double, blob_literal, text_literal, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
-from aurora_mysql.sql.lower.duckdb.row_calls import row_call_sql
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.udf.stored_calls import RESULT_TYPES
 
 #: Longer literals are bound as parameters, because DuckDB reads the SQL text several times.
 _MAX_INLINE_BYTES = 1 << 16
@@ -100,13 +98,3 @@ def _lower_assigned_value(lowering: Lowering, node: BoundExpr) -> TypedSql:
     """Return only the value of ``@v := value``. The row executor assigns it."""
     e = lowering.lower(node.args[0])
     return with_sql(node, f"({e.sql})", collated=e.collated)
-
-
-@lowers(BoundStoredCall, shares_operands=False)
-def _lower_stored_call(lowering: Lowering, node: BoundStoredCall) -> str:
-    duckdb_type = types.duckdb_type(node.type)
-    returned = duckdb_type if duckdb_type in RESULT_TYPES else "DOUBLE" if duckdb_type == "FLOAT" else "VARCHAR"
-    sql = row_call_sql(RESULT_TYPES[returned], lowering, node.number, lowering.lower_args(node))
-    if node.type.kind == "wide":
-        return f"my_wide({sql})"
-    return sql if duckdb_type == returned else f"CAST({sql} AS {duckdb_type})"

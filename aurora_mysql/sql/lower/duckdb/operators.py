@@ -17,7 +17,7 @@ from aurora_mysql.catalog.collations.keys import (
 )
 from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.catalog.duckdb_schema import key_collation
-from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME, ZeroDate, encode_zero_date
+from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.rows.case_stats import key_in_case
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import warn_conversion
@@ -27,6 +27,7 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, duckdb_colla
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
+    as_calendar_datetime,
     as_datetime,
     as_double,
     as_json,
@@ -35,6 +36,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     evaluate_once,
     text_literal,
     writes_operand_once,
+    zero_literal,
 )
 from aurora_mysql.sql.lower.duckdb.facts import WARN, label_warnings
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
@@ -156,20 +158,15 @@ def comparison_operands(
 def _convert_operands(builder: Builder, a: TypedSql, c: TypedSql, operation: str, is_listed: bool) -> tuple[str, str]:
     a, c = _round_to_float(builder, a, c), _round_to_float(builder, c, a)
     if a.type.kind == "null" or c.type.kind == "null":
-        return (
-            "CAST(NULL AS VARCHAR)" if a.type.kind == "null" else as_string(a),
-            "CAST(NULL AS VARCHAR)" if c.type.kind == "null" else as_string(c),
-        )
+        return as_string(a), as_string(c)
     if wide_decimals.is_wide(a, c) and (a.type.temporal or c.type.temporal):
         return wide_decimals.as_wide(a), wide_decimals.as_wide(c)
     if a.type.temporal or c.type.temporal:
-        left = _temporal_operand(builder, a, c, is_listed)
-        right = _temporal_operand(builder, c, a, is_listed)
-        if left is not None and right is not None:
-            as_numbers = any(e.type.numeric and not _is_date_literal(e) for e in (a, c))
-            if operation in ORDERED and 2 in (a.type.zero, c.type.zero) and not as_numbers:
-                left, right = (zero_dates.sort_key(f"CAST({side} AS TIMESTAMP)", "datetime") for side in (left, right))
-            return left, right
+        left, right = _temporal_operand(builder, a, c, is_listed), _temporal_operand(builder, c, a, is_listed)
+        as_numbers = any(e.type.numeric and not _is_date_literal(e) for e in (a, c))
+        if operation in ORDERED and 2 in (a.type.zero, c.type.zero) and not as_numbers:
+            left, right = (zero_dates.sort_key(f"CAST({side} AS TIMESTAMP)", "datetime") for side in (left, right))
+        return left, right
     if a.type.kind == "json" or c.type.kind == "json":
         # The other side becomes JSON; values of different types are ordered by type.
         return f"my_json_compare({as_json(a)}, {as_json(c)})", "0"
@@ -205,9 +202,7 @@ def _numeric_operand(builder: Builder, e: TypedSql, other: TypedSql) -> str:
             t = other.type
             exact = partial(literal_decimal, whole_digits=t.precision - t.scale, scale=t.scale)
             return convert_literal(builder, e, exact, "", number_warning)
-        if other.type.integral:
-            return convert_literal(builder, e, literal_number, "")
-        return convert_literal(builder, e, literal_number, "DOUBLE")
+        return convert_literal(builder, e, literal_number, "" if other.type.integral else "DOUBLE")
     if other.type.textual and not other.is_literal and not other.type.is_enum_or_set:
         return as_double(e)
     if other.type.kind in ("double", "float"):
@@ -234,16 +229,13 @@ def _decimal_operand(e: TypedSql, other: SqlType) -> str:
     )
 
 
-def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed: bool) -> str | None:
+def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed: bool) -> str:
     kind = other.type.kind if other.type.temporal else e.type.kind
     if e.type.temporal:
         if other.type.numeric:
             return as_datetime(e) if e.type.kind != "time" and _is_date_literal(other) else as_number(e).sql
-        if e.type.kind == other.type.kind or not other.type.temporal:
-            if e.type.kind == "date" and not other.type.temporal and not other.is_literal:
-                return as_datetime(e)
-            return e.sql
-        return as_datetime(e)
+        keeps_type = e.type.kind == kind and (kind != "date" or other.type.temporal or other.is_literal)
+        return e.sql if keeps_type else as_datetime(e)
     if e.type.kind == "string" and e.is_literal:
         literal = TemporalLiteral(
             kind, builder.settings.date_rules, builder.settings.tzinfo, is_listed, e.is_placeholder
@@ -252,20 +244,14 @@ def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed:
         duckdb_type = "" if is_bound_date else "INTERVAL" if kind == "time" else "TIMESTAMP"
         return convert_literal(builder, e, literal.convert, duckdb_type, literal.warning_for)
     if e.type.numeric:
-        return (
-            f"my_int_datetime({as_double(e)}, {WARN})" if kind != "time" and _is_date_literal(e) else as_number(e).sql
-        )
+        return as_calendar_datetime(e) if kind != "time" and _is_date_literal(e) else as_number(e).sql
     if kind == "time":
         # An invalid time string compares as midnight.
         midnight = f"CASE WHEN {as_string(e)} IS NOT NULL THEN INTERVAL 0 SECOND END"
         return f"COALESCE(my_time({as_string(e)}, {WARN}), {midnight})"
     # An invalid date string compares as the zero date.
-    zero = f"CAST('{encode_zero_date(ZERO_DATETIME)}' AS TIMESTAMP)"
-    return (
-        f"COALESCE({as_datetime(e)}, CASE WHEN {as_string(e)} IS NOT NULL THEN {zero} END)"
-        if e.type.textual
-        else as_datetime(e)
-    )
+    zero = f"CASE WHEN {as_string(e)} IS NOT NULL THEN {zero_literal('datetime')} END"
+    return f"COALESCE({as_datetime(e)}, {zero})" if e.type.textual else as_datetime(e)
 
 
 def _is_date_literal(e: TypedSql) -> bool:
@@ -305,35 +291,31 @@ def _to_exact_key(text: TypedSql) -> str:
     return evaluate_once(as_string(text), convert)
 
 
-def compare(builder: Builder, op: str, a: TypedSql, c: TypedSql, *, is_listed: bool = False) -> TypedSql:
+def compare(builder: Builder, op: str, a: TypedSql, c: TypedSql, *, is_listed: bool = False) -> str:
     """Lower ``a op c``, where `op` is one of = <> < <= > >= <=>. `is_listed` within IN, BETWEEN and CASE."""
     a, c = adopt_character_set(a, c)
     if not is_listed and op != "<=>" and (difference := _try_fixed_difference(a, c)) is not None:
-        return TypedSql(f"({difference} {op} 0)", types.BOOL)
+        return f"({difference} {op} 0)"
+    symbol = "IS NOT DISTINCT FROM" if op == "<=>" else op
     if op in ("=", "<=>"):
         for column, literal in ((a, c), (c, a)):
             if column.key_sql and literal.type.kind == "string" and literal.is_literal and not literal.explicit:
                 key = partial(collation_key, collation=_get_key_collation(column))
-                right = convert_literal(builder, literal, key, "VARCHAR")
-                return TypedSql(
-                    f"({column.key_sql} {'=' if op == '=' else 'IS NOT DISTINCT FROM'} {right})", types.BOOL
-                )
+                return f"({column.key_sql} {symbol} {convert_literal(builder, literal, key, 'VARCHAR')})"
         if a.key_sql and c.key_sql and _get_key_collation(a) == _get_key_collation(c) and op == "=":
-            return TypedSql(f"({a.key_sql} = {c.key_sql})", types.BOOL)
+            return f"({a.key_sql} = {c.key_sql})"
     left, right = comparison_operands(builder, a, c, op, is_listed=is_listed)
     if op == "<=>" and "json" in (a.type.kind, c.type.kind):
         # `left` is the result of the comparison, which is NULL if either operand is.
-        return TypedSql(f"COALESCE({left} = {right}, {a.sql} IS NULL AND {c.sql} IS NULL)", types.BOOL)
-    if op == "<=>":
-        return TypedSql(f"({left} IS NOT DISTINCT FROM {right})", types.BOOL)
-    return TypedSql(f"({left} {op} {right})", types.BOOL)
+        return f"COALESCE({left} = {right}, {a.sql} IS NULL AND {c.sql} IS NULL)"
+    return f"({left} {symbol} {right})"
 
 
 def compare_rows(builder: Builder, op: str, pairs: list[tuple[TypedSql, TypedSql]]) -> str:
     """Return the SQL that compares two rows, given the pairs of their items."""
     if op not in ORDERED:
-        return "(" + (" OR " if op == "<>" else " AND ").join(compare(builder, op, a, c).sql for a, c in pairs) + ")"
-    sql = compare(builder, op, *pairs[-1]).sql
+        return "(" + (" OR " if op == "<>" else " AND ").join(compare(builder, op, a, c) for a, c in pairs) + ")"
+    sql = compare(builder, op, *pairs[-1])
     for a, c in reversed(pairs[:-1]):
-        sql = f"({compare(builder, op[0], a, c).sql} OR ({compare(builder, '=', a, c).sql} AND {sql}))"
+        sql = f"({compare(builder, op[0], a, c)} OR ({compare(builder, '=', a, c)} AND {sql}))"
     return sql

@@ -8,7 +8,7 @@ from functools import partial
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundConnective, BoundIn, BoundIs
 from aurora_mysql.sql.lower.duckdb import long_conditions
-from aurora_mysql.sql.lower.duckdb.coercibility import adopt_left_collation, apply_collation, search_operand
+from aurora_mysql.sql.lower.duckdb.comparison_keys import adopt_left_collation, apply_collation, search_operand
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, as_number, zero_literal
 from aurora_mysql.sql.lower.duckdb.long_lists import folded_operand
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
@@ -40,7 +40,7 @@ def _lower_logic(lowering: Lowering, node: BoundExpr) -> str:
 def _lower_comparison(lowering: Lowering, node: BoundComparison) -> str:
     args = lowering.lower_args(node)
     if len(args) == 2:
-        return compare(lowering.builder, node.operator, *args).sql
+        return compare(lowering.builder, node.operator, *args)
     return compare_rows(lowering.builder, node.operator, list(zip(args[::2], args[1::2], strict=True)))
 
 
@@ -60,7 +60,7 @@ def _lower_between(lowering: Lowering, node: BoundExpr) -> str:
     args = lowering.lower_args(node)
     e, *limits = prepare_between(lowering.settings, args, apply_collation, to_number, search_operand)
     low, high = (compare(lowering.builder, op, e, limits[at], is_listed=True) for at, op in enumerate((">=", "<=")))
-    return f"({low.sql} AND {high.sql})"
+    return f"({low} AND {high})"
 
 
 @lowers(BoundIn)
@@ -69,7 +69,7 @@ def _lower_in(lowering: Lowering, node: BoundIn) -> str:
     equals = partial(compare, builder, "=", is_listed=len(args) > 2 * node.width)
     if node.width > 1:
         rows = pair_rows(args, node.width)
-        tests = (" AND ".join(equals(a, adopt_left_collation(builder, a, c)).sql for a, c in row) for row in rows)
+        tests = (" AND ".join(equals(a, adopt_left_collation(builder, a, c)) for a, c in row) for row in rows)
         return f"({' OR '.join(f'({test})' for test in tests)})"
     if has_list_collation(args):
         name = comparison_collation(args, " IN ", builder.settings.collation_connection)
@@ -80,4 +80,4 @@ def _lower_in(lowering: Lowering, node: BoundIn) -> str:
     if can_fold(e) and not e.key_sql and all(v.type.kind == "string" and v.is_literal for v in values):
         subject, fold = folded_operand(builder, e)
         return f"({subject} IN ({', '.join(convert_literal(builder, v, fold, 'VARCHAR') for v in values)}))"
-    return f"({' OR '.join(equals(e, v).sql for v in values)})"
+    return f"({' OR '.join(equals(e, v) for v in values)})"

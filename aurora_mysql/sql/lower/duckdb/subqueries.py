@@ -58,7 +58,7 @@ def _lower_comparison(lowering: Lowering, node: BoundSubquery) -> str:
     if len(rows) > _MAX_REPEATED_LENGTH or any(is_long(a.sql) for a, _ in pairs) or any(map(has_subquery, node.args)):
         found = _compare_once(builder, "=", pairs, lambda row: f"(SELECT list({row}) FROM {rows})")
     else:
-        same = " AND ".join(operators.compare(builder, "=", a, c).sql for a, c in pairs)
+        same = " AND ".join(operators.compare(builder, "=", a, c) for a, c in pairs)
         exists = f"EXISTS (SELECT 1 FROM {rows} WHERE"
         found = f"CASE WHEN {exists} {same}) THEN TRUE WHEN {exists} ({same}) IS NULL) THEN NULL ELSE FALSE END"
     return f"(NOT {found})" if node.operation == "all" else found

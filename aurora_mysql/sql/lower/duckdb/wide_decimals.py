@@ -43,16 +43,11 @@ def _fitted_product(x: TypedSql, y: TypedSql, t: SqlType) -> str:
     sides = [(sum(types.decimal_digits(e.type)), types.decimal_digits(e.type)[1], e) for e in (x, y)]
     if is_wide(x, y) or sum(scale for _, scale, _ in sides) != t.scale:
         return ""
-    (short, _, shorter), (_, scale, longer) = sorted(sides, key=lambda side: side[0])
+    (short, short_scale, shorter), (_, scale, longer) = sorted(sides, key=lambda side: side[0])
     rest = types.MAX_DIGITS - short
     if rest - scale < _MIN_INTEGER_DIGITS:
         return ""
-    return f"(CAST({shorter.sql} AS {_decimal_type(shorter)}) * CAST({longer.sql} AS DECIMAL({rest},{scale})))"
-
-
-def _decimal_type(e: TypedSql) -> str:
-    int_digits, scale = types.decimal_digits(e.type)
-    return f"DECIMAL({int_digits + scale},{scale})"
+    return f"(CAST({shorter.sql} AS DECIMAL({short},{short_scale})) * CAST({longer.sql} AS DECIMAL({rest},{scale})))"
 
 
 def combine(op: str, x: TypedSql, y: TypedSql, t: SqlType) -> TypedSql:

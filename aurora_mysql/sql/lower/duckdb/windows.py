@@ -9,11 +9,11 @@ from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Fram
 from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.aggregates import write_aggregate
-from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
 from aurora_mysql.sql.lower.duckdb.casts import cast_to
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_number, as_string
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.lower.duckdb.names import BlockSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
 from aurora_mysql.sql.type_rules import types
 

@@ -10,12 +10,12 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.functions import parameters
 from aurora_mysql.sql.functions.registry import ALL, FUNCTIONS, Function, Rules
 from aurora_mysql.sql.lower.duckdb import expression
-from aurora_mysql.sql.lower.duckdb.binary_strings import to_byte_text
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.coercibility import search_operand, strip_inherited_collation
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, blob_literal, text_literal, with_sql
+from aurora_mysql.sql.lower.duckdb.comparison_keys import search_operand, strip_inherited_collation
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, blob_literal, text_literal, with_sql
 from aurora_mysql.sql.lower.duckdb.facts import RANDOM, WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
+from aurora_mysql.sql.type_rules.types import SqlType
 
 
 @dataclass(slots=True)
@@ -99,3 +99,12 @@ def _lower_call(lowering: Lowering, node: FunctionCall) -> TypedSql:
         return with_sql(node, f"my_latin1_bytes({sql})" if node.is_bytewise and node.type.kind == "binary" else sql)
     result = with_sql(node, sql, one_case=args[0].one_case if function.keeps_characters else None)
     return result if function.is_special else strip_inherited_collation(result, args[function.joins or ALL])
+
+
+#: This collation compares exactly, including trailing spaces.
+_BYTE_TEXT = SqlType("string", collation="utf8mb4_0900_bin")
+
+
+def to_byte_text(e: TypedSql) -> TypedSql:
+    """Convert `e` to text with one character for each of its bytes. ASCII stays as it is."""
+    return TypedSql(f"my_latin1_text({as_blob(e)})", _BYTE_TEXT)

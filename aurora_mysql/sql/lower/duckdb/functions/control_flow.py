@@ -23,7 +23,7 @@ def _lower_name_const(call: SqlCall) -> str | TypedSql:
 @lowers_call("nullif")
 def _lower_nullif(call: SqlCall) -> str:
     value, other = call.args
-    return f"CASE WHEN {compare(call.builder, '=', value, other).sql} THEN NULL ELSE {value.sql} END"
+    return f"CASE WHEN {compare(call.builder, '=', value, other)} THEN NULL ELSE {value.sql} END"
 
 
 @lowers_call("greatest", "least")

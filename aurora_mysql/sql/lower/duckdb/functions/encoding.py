@@ -34,11 +34,8 @@ def _is_bits(arg: TypedSql) -> bool:
 @lowers_call("aes_encrypt", "aes_decrypt")
 def _lower_aes(call: SqlCall) -> str | None:
     # ECB ignores the vector, even if it is NULL.
-    return (
-        call.udf_call(call.coerce(call.args[:2]))
-        if call.builder.settings.block_encryption_mode.endswith("-ecb")
-        else None
-    )
+    is_ecb = call.builder.settings.block_encryption_mode.endswith("-ecb")
+    return call.udf_call(call.coerce(call.args[:2])) if is_ecb else None
 
 
 @lowers_call("hex")

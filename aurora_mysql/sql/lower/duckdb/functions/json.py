@@ -6,7 +6,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.functions.scalar.json import JSON_STRING
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import cast
-from aurora_mysql.sql.lower.duckdb.coercibility import strip_inherited_collation
+from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, as_string, evaluate_once
 from aurora_mysql.sql.lower.duckdb.facts import WARN

@@ -20,17 +20,14 @@ from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
 from aurora_mysql.sql.type_rules import types
 
-
-@lowers_call("degrees")
-def _lower_degrees(call: SqlCall) -> str:
-    return evaluate_once(
-        as_double(call.args[0]), lambda x: f"CASE WHEN abs({x}) > 1e306 THEN my_degrees({x}) ELSE degrees({x}) END"
-    )
+#: The arguments for which a function may overflow. Only the UDF reports that as MySQL does.
+_MAY_OVERFLOW = {"degrees": "abs({0}) > 1e306", "exp": "{0} > 709"}
 
 
-@lowers_call("exp")
-def _lower_exp(call: SqlCall) -> str:
-    return evaluate_once(as_double(call.args[0]), lambda x: f"CASE WHEN {x} > 709 THEN my_exp({x}) ELSE exp({x}) END")
+@lowers_call(*_MAY_OVERFLOW)
+def _lower_overflowing(call: SqlCall) -> str:
+    form = f"CASE WHEN {_MAY_OVERFLOW[call.name]} THEN my_{call.name}({{0}}) ELSE {call.name}({{0}}) END"
+    return evaluate_once(as_double(call.args[0]), form.format)
 
 
 @lowers_call("atan")

@@ -16,7 +16,6 @@ from aurora_mysql.sql.functions.scalar.string_search import (
     is_sensitive_language,
 )
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, operators
-from aurora_mysql.sql.lower.duckdb.binary_strings import to_byte_text
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
@@ -27,7 +26,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
 )
 from aurora_mysql.sql.lower.duckdb.facts import SESSION
-from aurora_mysql.sql.lower.duckdb.functions.calls import COERCIONS, IMPLICIT_SQL, SqlCall, lowers_call
+from aurora_mysql.sql.lower.duckdb.functions.calls import COERCIONS, IMPLICIT_SQL, SqlCall, lowers_call, to_byte_text
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_padding
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import combine_collations, is_binary_operation, is_ci
@@ -61,13 +60,12 @@ def _lower_find_in_set(call: SqlCall) -> str:
 def _lower_field(call: SqlCall) -> str:
     args = call.args
     # Dates compare as strings here. If any argument is a number, all arguments are compared as numbers.
-    values = (
-        [as_double(arg) for arg in args] if any(arg.type.numeric for arg in args) else [as_string(arg) for arg in args]
-    )
+    has_number = any(arg.type.numeric for arg in args)
+    values = list(map(as_double if has_number else as_string, args))
     if args[0].type.numeric and duckdb_forms.may_repeat(values[0]):
         branches = " ".join(f"WHEN {value} THEN {position}" for position, value in enumerate(values[1:], 1))
         return f"CAST(CASE {values[0]} {branches} ELSE 0 END AS BIGINT)"
-    if any(arg.type.numeric for arg in args):
+    if has_number:
         return f"my_field({', '.join(values)})"
     if is_binary_operation(args):
         values = [to_byte_text(arg).sql for arg in args]

@@ -19,9 +19,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 
-#: The longest SQL of the arguments that SUBSTRING's native form repeats.
-_MAX_REPEATED_SQL = 400
-
 
 @lowers_call("substr")
 def _lower_substring(call: SqlCall) -> str:
@@ -38,7 +35,7 @@ def _lower_substring(call: SqlCall) -> str:
     if args[0].type.kind == "binary":
         return f"my_bsubstring({args[0].sql}, {start}, {length})"
     value = as_string(args[0])
-    if len(value) + len(start) + len(length) > _MAX_REPEATED_SQL or WARN in value + start + length:
+    if len(sql := value + start + length) > duckdb_forms.MAX_REPEATED_LENGTH or WARN in sql:
         return f"my_substring({value}, {start}, {length})"
     # For a negative position before the start of the string, MySQL returns '' and DuckDB the overlapping part.
     empty = f"CASE WHEN {value} IS NULL OR {start} IS NULL OR {length} IS NULL THEN NULL ELSE '' END"

@@ -14,12 +14,11 @@ from aurora_mysql.sql.bound_tree.queries import (
     Ties,
     list_tables,
 )
-from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.columns import read_column
 from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
-from aurora_mysql.sql.lower.duckdb.names import OptionalSort, QuerySql, RelationSql
+from aurora_mysql.sql.lower.duckdb.names import BlockSql, OptionalSort, QuerySql, RelationSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.lower.duckdb.queries.tables import name_columns

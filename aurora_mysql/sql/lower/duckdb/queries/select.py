@@ -12,13 +12,12 @@ from functools import partial
 from aurora_mysql.sql.bound_tree.analysis import has_subquery, is_random
 from aurora_mysql.sql.bound_tree.groups import BoundWindow
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
-from aurora_mysql.sql.lower.duckdb.blocks import BlockSql
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
 from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
-from aurora_mysql.sql.lower.duckdb.names import ColumnSql, QueryNames, QuerySql
+from aurora_mysql.sql.lower.duckdb.names import BlockSql, ColumnSql, QueryNames, QuerySql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.lower.duckdb.queries.order import (
     export_order,
@@ -119,11 +118,8 @@ class _SelectWriter:
             terms = list(dict.fromkeys([*explicit, *ties]))
         terms = self._select_texts(terms)
         sort_keys, exported = export_order((terms or ties) if select.is_derived else ())
-        items, clauses, limit = (
-            self._write_items(*sort_keys),
-            self._write_clauses(),
-            write_limit(lowering.builder, select),
-        )
+        items, clauses = self._write_items(*sort_keys), self._write_clauses()
+        limit = write_limit(lowering.builder, select)
         query = QuerySql(f"SELECT {items}{clauses}", self._columns, bool(self._level), order=exported)
         if select.is_single_row and select.is_independent and not (clauses or limit or select.group or terms):
             query.row = self._items
@@ -230,5 +226,5 @@ class _SelectWriter:
             if group_key(e) == e.sql and e.origin is None and not e.collated:
                 keys.append(str(number))
             else:
-                keys.append(group_key(e if e.facts.tables else replace(e, sql=f"coalesce({e.sql}, NULL)")))
+                keys.append(group_key(e if e.origin else replace(e, sql=f"coalesce({e.sql}, NULL)")))
         return f"DISTINCT ON ({', '.join(keys)})"

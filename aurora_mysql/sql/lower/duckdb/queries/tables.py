@@ -41,9 +41,7 @@ def lower_sources(lowering: Lowering, sources: BoundJoin | BoundTable | None) ->
 
 def _lower_join(lowering: Lowering, join: BoundJoin) -> str:
     left, right = lower_sources(lowering, join.left), lower_sources(lowering, join.right)
-    conditions = [
-        operators.compare(lowering.builder, "=", lowering.lower(a), lowering.lower(c)).sql for a, c in join.using
-    ]
+    conditions = [operators.compare(lowering.builder, "=", lowering.lower(a), lowering.lower(c)) for a, c in join.using]
     if join.on is not None:
         conditions.append(lowering.lower_condition(join.on))
     if not conditions and not join.side:

@@ -1,0 +1,54 @@
+"""Test that DuckDB's SQL follows from what an expression does, and not from the words in its literals."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support.query_session import DuckDbSession
+from tests.support.schema_session import SchemaSession, with_session
+from tests.support.statement_scripts import run_script
+
+
+async def _open(schema: SchemaSession) -> DuckDbSession:
+    await schema.run("CREATE TABLE t (id INT PRIMARY KEY, k VARCHAR(20) COLLATE utf8mb4_bin, v VARCHAR(20))")
+    await schema.rows("t", [(1, "a", "1"), (2, "b", "ა")])
+    return DuckDbSession(schema)
+
+
+@pytest.mark.parametrize("word", ["SELECT ", "r9.x", "my_call_", "(", "random()"])
+def test_literals_do_not_change_the_guards_of_warnings(tmp_path: Path, word: str) -> None:
+    async def work(schema: SchemaSession) -> None:
+        q = await _open(schema)
+        condition = f"REPLACE(a.v, '{word}', '') = b.id AND CONCAT(a.k, '{word}') = 'a{word}'"
+        # An outer join converts the values of all rows of its left side.
+        sql = f"SELECT b.id FROM t a LEFT JOIN t b ON {condition} ORDER BY a.id"
+        assert await q.select(sql) == [(1,), (None,)]
+        assert not q.ctx.warnings
+
+    with_session(tmp_path, work)
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("SELECT LENGTH(REPLACE(UUID(), (SELECT '-'), '')) FROM t", [(32,), (32,)]),
+        ("SELECT TIMESTAMPDIFF(DAY, CONCAT('2024-01-0', id), (SELECT DATE'2024-01-05')) FROM t", [(4,), (3,)]),
+        ("SELECT DISTINCT COLLATION(k), k FROM t", [("utf8mb4_bin", "a"), ("utf8mb4_bin", "b")]),
+        ("SELECT DISTINCT IF(ROW_NUMBER() OVER () = 1, 'a', 'A') FROM t", [("a",)]),
+        ("SELECT LEFT('abc', CAST(id AS DECIMAL(40,30))) FROM t", [("a",), ("ab",)]),
+        # The collation is older than the Georgian capitals, so only DuckDB takes them for the small letters.
+        ("SELECT id FROM t WHERE v = UPPER(v)", [(1,)]),
+    ],
+)
+def test_results(tmp_path: Path, sql: str, expected: list[Any]) -> None:
+    async def work(schema: SchemaSession) -> None:
+        assert await (await _open(schema)).select(sql) == expected
+
+    with_session(tmp_path, work)
+
+
+def test_each_execution_of_greatest_has_the_digits_of_its_literal() -> None:
+    texts = ["2024-01-02 03:04:05" + fraction for fraction in ("", ".5", ".250", "", ".123456")]
+    setup = [("CREATE TABLE t (seen DATETIME)", 0), ("INSERT INTO t VALUES ('2020-01-01')", 1)]
+    run_script([*setup, *((f"SELECT GREATEST(seen, '{text}') AS g FROM t", [(text,)]) for text in texts)])
