@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.query_session import DuckDbSession
+from aurora_mysql.sql.statements.select import select_plan
+from tests.support.query_session import DuckDbSession, rows_of
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_script
 
@@ -52,3 +53,16 @@ def test_each_execution_of_greatest_has_the_digits_of_its_literal() -> None:
     texts = ["2024-01-02 03:04:05" + fraction for fraction in ("", ".5", ".250", "", ".123456")]
     setup = [("CREATE TABLE t (seen DATETIME)", 0), ("INSERT INTO t VALUES ('2020-01-01')", 1)]
     run_script([*setup, *((f"SELECT GREATEST(seen, '{text}') AS g FROM t", [(text,)]) for text in texts)])
+
+
+def test_large_join_loses_only_its_sort(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def work(schema: SchemaSession) -> None:
+        q = await _open(schema)
+        plan = q.plan("WITH c AS (SELECT k FROM t) SELECT a.id FROM t a, c b WHERE a.k = b.k AND NOW() IS NOT NULL")
+        sorted_sql, tx = plan.select.lower().sql, q.engine.begin(q.ctx, autocommit=True)
+        assert sorted(await rows_of(plan, q.ctx, tx)) == [(1,), (2,)]
+        await tx.rollback()
+        assert sorted_sql.startswith(plan.select.lower().sql + " ORDER BY")
+
+    monkeypatch.setattr(select_plan, "MAX_SORTED_JOIN_ROWS", -1)
+    with_session(tmp_path, work)
