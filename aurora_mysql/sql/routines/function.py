@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -93,34 +93,25 @@ def _convert_result(routine: Routine, text: str, value: Value, ctx: SessionConte
 
 def is_pure(routine: Routine, catalog: Catalog) -> bool:
     """Return True if the function has no side effects and is deterministic within one statement."""
-    return _is_pure(routine, catalog, frozenset())
+    return not any(_scan_body(called)[0] for called in _walk_calls(routine, catalog))
 
 
-def _is_pure(routine: Routine, catalog: Catalog, callers: frozenset[Routine]) -> bool:
-    impure, callees, _ = _scan_body(routine)
-    if impure:
-        return False
-    for database, name in callees:
-        inner = catalog.routine(database or routine.database, "FUNCTION", name)
-        if inner is not None and inner not in callers and not _is_pure(inner, catalog, callers | {routine}):
-            return False
-    return True
-
-
-def user_variables_of(routine: Routine, catalog: Catalog) -> set[str]:
-    """Return the lower-case names of the user variables that the function, or a function that it calls, mentions."""
-    names: set[str] = set()
+def _walk_calls(routine: Routine, catalog: Catalog) -> Iterator[Routine]:
+    """Yield the function and each stored function that it calls, directly or not, once."""
     pending, seen = [routine], {routine}
     while pending:
         caller = pending.pop()
-        _, callees, variables = _scan_body(caller)
-        names |= variables
-        for database, name in callees:
+        yield caller
+        for database, name in _scan_body(caller)[1]:
             callee = catalog.routine(database or caller.database, "FUNCTION", name)
             if callee is not None and callee not in seen:
                 seen.add(callee)
                 pending.append(callee)
-    return names
+
+
+def user_variables_of(routine: Routine, catalog: Catalog) -> set[str]:
+    """Return the lower-case names of the user variables that the function, or a function that it calls, mentions."""
+    return {name for called in _walk_calls(routine, catalog) for name in _scan_body(called)[2]}
 
 
 @lru_cache(maxsize=1024)

@@ -25,7 +25,6 @@ from aurora_mysql.sql.routines.nodes import (
     CursorStep,
     Diagnostics,
     Handler,
-    If,
     Jump,
     Loop,
     Node,
@@ -82,19 +81,13 @@ class Interpreter(Variables):
         self._handling: list[tuple[MySQLError, str]] = []
         self._time_slice = TimeSlice(ctx)
 
-    async def run(self, body: Node) -> AsyncIterator[ResultSet]:
-        """Run the program and yield its result sets. The caller must consume each before requesting the next.
+    async def run(self, node: Node) -> AsyncIterator[ResultSet]:
+        """Run a body or statement and yield its result sets. The caller must consume each before requesting the next.
 
         Raises:
             ReturnSignal: for a function's RETURN.
             MySQLError: any unhandled error.
         """
-        async for result in self._run_node(body):
-            yield result
-
-    # --- statements ------------------------------------------------------------------------------------------
-
-    async def _run_node(self, node: Node) -> AsyncIterator[ResultSet]:
         depth = len(self._scopes)
         try:
             async for result in self._dispatch(node):
@@ -113,10 +106,10 @@ class Interpreter(Variables):
         elif isinstance(node, Block):
             async for result in self._run_block(node):
                 yield result
-        elif isinstance(node, If | Case):
+        elif isinstance(node, Case):
             branch = await self._choose_branch(node)
             for child in branch:
-                async for result in self._run_node(child):
+                async for result in self.run(child):
                     yield result
         elif isinstance(node, Loop):
             async for result in self._run_loop(node):
@@ -145,7 +138,7 @@ class Interpreter(Variables):
                     variable = scope.variables[name] = new_variable(name, declared.type, self._ctx)
                     variable.value = None if value is None else variable.convert(value, 1, self._ctx.warn)
             for child in block.body:
-                async for result in self._run_node(child):
+                async for result in self.run(child):
                     yield result
         except _ExitSignal as exited:
             if exited.scope is not scope:
@@ -157,9 +150,9 @@ class Interpreter(Variables):
             if scope in self._scopes:
                 del self._scopes[self._scopes.index(scope) :]
 
-    async def _choose_branch(self, node: If | Case) -> Sequence[Node]:
+    async def _choose_branch(self, node: Case) -> Sequence[Node]:
         operand = None
-        if isinstance(node, Case) and node.operand is not None:
+        if node.operand is not None:
             # Unlike the CASE expression, the statement keeps only the text of an ENUM or SET value.
             operand = f"CONCAT({node.operand})" if self.is_member(node.operand) else node.operand
         for condition, body in node.branches:
@@ -175,7 +168,7 @@ class Interpreter(Variables):
                 await self._time_slice.yield_now()
             try:
                 for child in loop.body:
-                    async for result in self._run_node(child):
+                    async for result in self.run(child):
                         yield result
             except _JumpSignal as jumped:
                 if jumped.jump.label != loop.label or not loop.label:
@@ -302,7 +295,7 @@ class Interpreter(Variables):
         self._ctx.warn(level if not error.sqlstate.startswith(("01", "02")) else "Warning", error.errno, error.message)
         handled = self._ctx.warnings[-1]
         try:
-            async for result in self._run_node(handler.body):
+            async for result in self.run(handler.body):
                 yield result
         except MySQLError as raised:
             self._handler_error = (raised, number)

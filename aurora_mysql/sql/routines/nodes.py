@@ -60,16 +60,11 @@ class Block:
 
 
 @dataclass(slots=True)
-class If:
-    """An IF statement. `branches` holds (condition SQL, body) pairs, and `otherwise` is the ELSE body."""
-
-    branches: list[tuple[str, list[Node]]]
-    otherwise: list[Node]
-
-
-@dataclass(slots=True)
 class Case:
-    """A CASE statement. `operand` is None if it is a searched CASE. `otherwise` is None if there is no ELSE."""
+    """A CASE or IF statement. `branches` holds (condition SQL, body) pairs, and only a simple CASE has an `operand`.
+
+    `otherwise` is the ELSE body. Without ELSE, it is empty for IF and None for CASE, which then fails.
+    """
 
     operand: str | None
     branches: list[tuple[str, list[Node]]]
@@ -145,4 +140,4 @@ class Sql:
     into: list[str] = field(default_factory=list)
 
 
-Node = Block | If | Case | Loop | Jump | Return | Assign | CursorStep | Signal | Diagnostics | Sql
+Node = Block | Case | Loop | Jump | Return | Assign | CursorStep | Signal | Diagnostics | Sql

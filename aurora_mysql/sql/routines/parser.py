@@ -27,7 +27,6 @@ from aurora_mysql.sql.routines.nodes import (
     CursorStep,
     Diagnostics,
     Handler,
-    If,
     Jump,
     Loop,
     Node,
@@ -118,7 +117,7 @@ class BodyParser:
         label = self._label()
         if cur.peek_word("BEGIN") and not cur.peek_word("BEGIN", "WORK"):
             return self._block(label)
-        kind = cur.accept_any("LOOP", "WHILE") or ("REPEAT" if self._accept_repeat() else None)
+        kind = cur.accept_any("LOOP", "WHILE", "REPEAT")
         if kind is not None:
             return self._loop(kind, label)
         if label:
@@ -151,9 +150,6 @@ class BodyParser:
             raise mysql_error(1309, name)
         return name
 
-    def _accept_repeat(self) -> bool:
-        return self.cur.accept_word("REPEAT")
-
     def _end_label(self, label: str) -> None:
         token = self.cur.peek()
         if token is not None and token.kind in ("word", "ident") and token.upper != "UNTIL":
@@ -185,12 +181,11 @@ class BodyParser:
 
     def _declare(self, block: Block) -> None:
         cur = self.cur
-        handler = cur.peek_word("EXIT", "HANDLER") or cur.peek_word("CONTINUE", "HANDLER")
-        exits = cur.accept_any("EXIT", "CONTINUE") if handler else None
-        if exits is not None:
+        if cur.peek_word("EXIT", "HANDLER") or cur.peek_word("CONTINUE", "HANDLER"):
+            exits = cur.next().upper == "EXIT"
             cur.expect_word("HANDLER", "FOR")
             conditions = cur.parse_list(lambda: self._condition(named=True))
-            block.handlers.append(Handler(exits == "EXIT", conditions, self._node()))
+            block.handlers.append(Handler(exits, conditions, self._node()))
             return
         name = cur.expect_ident().lower()
         if cur.accept_word("CONDITION"):
@@ -253,7 +248,7 @@ class BodyParser:
                 return scope[name.lower()]
         raise mysql_error(1319, name)
 
-    def _if(self) -> If:
+    def _if(self) -> Case:
         cur = self.cur
         cur.expect_word("IF")
         branches = []
@@ -265,7 +260,7 @@ class BodyParser:
                 break
         otherwise = self._statement_list("END") if cur.accept_word("ELSE") else []
         cur.expect_word("END", "IF")
-        return If(branches, otherwise)
+        return Case(None, branches, otherwise)
 
     def _case(self) -> Case:
         cur = self.cur
@@ -428,16 +423,9 @@ class BodyParser:
         """Consume an expression up to a top-level semicolon or token in `ends`, and return its source text."""
         cur = self.cur
         start, depth, cases = cur.position, 0, 0
-        while not cur.at_end:
-            token = cur.peek()
-            assert token is not None
-            if (
-                depth == 0
-                and cases == 0
-                and cur.position > start
-                and token.upper in ends
-                and token.kind in ("word", "op")
-            ):
+        while (token := cur.peek()) is not None:
+            is_end = token.upper in ends and token.kind in ("word", "op")
+            if is_end and depth == 0 and cases == 0 and cur.position > start:
                 break
             if token.kind == "op":
                 if depth == 0 and (token.text in (";", ")") or (token.text == "," and "," in ends)):
