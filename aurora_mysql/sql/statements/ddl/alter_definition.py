@@ -96,7 +96,7 @@ def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: 
     for kind, drop in _DROPS.items():
         for action in spec.actions:
             if action.kind == kind:
-                drop(altered, action, catalog)
+                drop(altered, action)
     for action in spec.actions:
         if action.kind == "drop column":
             _drop_column(altered, action, spec, catalog)
@@ -154,7 +154,7 @@ def _alter_old_columns(altered: AlteredTable, actions: Sequence[AlterAction], ca
             _ACTIONS[action.kind](altered, action, catalog)
         else:
             rest.append(action)
-    _change_columns(altered, list(changes.values()), catalog)
+    _change_columns(altered, list(changes.values()))
     return rest
 
 
@@ -229,14 +229,14 @@ def _is_primary(table: Table, name: str) -> bool:
 
 
 def _change_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    _change_columns(altered, [action], catalog)
+    _change_columns(altered, [action])
     if action.column is not None:
         _finish_column(altered, action, catalog)
 
 
-def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction], catalog: Catalog) -> None:
+def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
     """Apply CHANGE, MODIFY and RENAME COLUMN clauses simultaneously, so that names can be swapped."""
-    changed = {action.name.lower(): _build_changed_column(altered, action, catalog) for action in actions}
+    changed = {action.name.lower(): _build_changed_column(altered, action) for action in actions}
     table = altered.table
     columns = tuple(changed.get(column.name.lower(), column) for column in table.columns)
     origin: dict[str, str | None] = {}
@@ -253,7 +253,7 @@ def _change_columns(altered: AlteredTable, actions: Sequence[AlterAction], catal
             )
 
 
-def _build_changed_column(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> Column:
+def _build_changed_column(altered: AlteredTable, action: AlterAction) -> Column:
     table, old = altered.table, _get_column(altered, action.name)
     if action.column is None:
         return replace(old, name=check_identifier(action.new_name, 1166))
@@ -368,7 +368,7 @@ def _find_index(altered: AlteredTable, name: str) -> Index | None:
     return next((i for i in altered.table.indexes if i.name.lower() == name.lower()), None)
 
 
-def _drop_key(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _drop_key(altered: AlteredTable, action: AlterAction) -> None:
     index = _find_index(altered, action.name)
     if index is None:
         raise mysql_error(1091, action.name)
@@ -380,10 +380,6 @@ def _drop_key(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> N
         indexes=tuple(i for i in altered.table.indexes if i is not index),
         columns=tuple(c for c in altered.table.columns if c.name.lower() not in hidden),
     )
-
-
-def _rename_key(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    _rename_keys(altered, [action])
 
 
 def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
@@ -411,28 +407,28 @@ def _set_key_visibility(altered: AlteredTable, action: AlterAction, catalog: Cat
     altered.table = replace(altered.table, indexes=tuple(changed if i is index else i for i in altered.table.indexes))
 
 
-def _drop_foreign_key(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _drop_foreign_key(altered: AlteredTable, action: AlterAction) -> None:
     remaining = tuple(f for f in altered.table.foreign_keys if f.name.lower() != action.name.lower())
     if len(remaining) == len(altered.table.foreign_keys):
         raise mysql_error(1091, action.name)
     altered.table = replace(altered.table, foreign_keys=remaining)
 
 
-def _drop_check(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _drop_check(altered: AlteredTable, action: AlterAction) -> None:
     remaining = tuple(c for c in altered.table.checks if c.name.lower() != action.name.lower())
     if len(remaining) == len(altered.table.checks):
         raise mysql_error(3821, action.name)
     altered.table = replace(altered.table, checks=remaining)
 
 
-def _drop_constraint(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
+def _drop_constraint(altered: AlteredTable, action: AlterAction) -> None:
     name = action.name.lower()
     if any(f.name.lower() == name for f in altered.table.foreign_keys):
-        _drop_foreign_key(altered, action, catalog)
+        _drop_foreign_key(altered, action)
     elif any(c.name.lower() == name for c in altered.table.checks):
-        _drop_check(altered, action, catalog)
+        _drop_check(altered, action)
     elif (index := _find_index(altered, name)) is not None and index.declared_unique:
-        _drop_key(altered, action, catalog)
+        _drop_key(altered, action)
     else:
         raise mysql_error(3940, action.name)
 
@@ -493,7 +489,7 @@ def _rename_table(altered: AlteredTable, action: AlterAction, catalog: Catalog) 
 _Clause = Callable[[AlteredTable, AlterAction, Catalog], None]
 
 #: These run before DROP COLUMN, which would implicitly drop keys and checks.
-_DROPS: dict[str, _Clause] = {
+_DROPS = {
     "drop foreign key": _drop_foreign_key,
     "drop check": _drop_check,
     "drop key": _drop_key,
@@ -505,7 +501,7 @@ _ACTIONS: dict[str, _Clause] = {
     "change column": _change_column,
     "rename column": _change_column,
     "finish column": _finish_column,
-    "rename key": _rename_key,
+    "rename key": lambda altered, action, catalog: _rename_keys(altered, [action]),
     "key visibility": _set_key_visibility,
     "check enforcement": _set_check_enforcement,
     "column default": _set_column_default,

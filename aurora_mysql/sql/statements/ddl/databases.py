@@ -14,7 +14,7 @@ from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
-from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, raise_or_note
 from aurora_mysql.sql.statements.ddl.session_rules import get_server_charset
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.ddl.tables import refuse_referenced
@@ -28,10 +28,8 @@ async def create_database(
         raise mysql_error(1044, run.ctx.user.user, run.ctx.user.host, name)
     async with run.lock_schema(name):
         if name.lower() in SYSTEM_SCHEMAS or name in run.catalog.databases:
-            if if_not_exists:
-                await ok_with_note(run, 1007, name)
-                return Ok(affected_rows=1, warnings=1)
-            raise mysql_error(1007, name)
+            raise_or_note(run, 1007, name, lenient=if_not_exists)
+            return Ok(affected_rows=1, warnings=1)
         resolved = resolve(charset, collation, get_server_charset(run))
         has_leftovers = _has_leftovers(run.catalog, name)
         await run.commit(CatalogDelta(databases={name: Database(name, *resolved)}))
@@ -59,9 +57,7 @@ async def drop_database(run: DdlRun, name: str, if_exists: bool) -> Result:
         async with engine.with_names_exclusive(ctx, names, ()):
             catalog = run.catalog
             if not _can_drop(catalog, name):
-                if if_exists:
-                    return await ok_with_note(run, 1008, name)
-                raise mysql_error(1008, name)
+                return raise_or_note(run, 1008, name, lenient=if_exists)
             delta = _remove_contents(catalog, name)
             if not delta.tables.keys() <= set(names):
                 raise StalePlanError("the database has another table")

@@ -105,15 +105,11 @@ def _covers(index: Index, columns: Sequence[str]) -> bool:
     return [p.column.lower() for p in parts] == [c.lower() for c in columns] and all(p.length is None for p in parts)
 
 
-def is_child_index_missing(table: Table, fk: ForeignKey) -> bool:
-    return not any(_covers(index, fk.columns) for index in table.indexes)
-
-
 def _ensure_child_index(table: Table, spec: ForeignKeySpec, fk: ForeignKey, later_indexes: Collection[str]) -> Table:
     # As in MySQL, the index of a new foreign key replaces one that an earlier foreign key has added.
     key = KeySpec("KEY", "", [(column, None, False) for column in fk.columns])
     table = replace(table, indexes=drop_superseded_indexes(table.indexes, key))
-    if not is_child_index_missing(table, fk):
+    if find_covering_index(table, fk.columns) is not None:
         return table
     taken = [i.name for i in table.indexes]
     requested = spec.name or spec.index_name

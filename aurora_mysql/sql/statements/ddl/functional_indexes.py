@@ -7,10 +7,9 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.compiler.queries import describe_query
-from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.array_cast import try_parse_array_cast
 from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeySpec, TableSpec
@@ -20,7 +19,7 @@ from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.statements.ddl.alter_definition import apply_column_clauses
 from aurora_mysql.sql.statements.ddl.create import build_table
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.ddl.table_builder import finish_table
+from aurora_mysql.sql.statements.ddl.table_builder import finish_table, generate_index_name
 from aurora_mysql.sql.type_rules.types import result_type
 
 
@@ -81,7 +80,7 @@ def extract_hidden_columns(
             continue
         if key.kind == "PRIMARY":
             raise mysql_error(3756)
-        name = key.name or _find_free_name(used)
+        name = key.name or generate_index_name("functional_index", list(used))
         used.add(name.lower())
         parts: list[tuple[str, int | None, bool]] = []
         for number, (column, length, descending) in enumerate(key.parts):
@@ -92,14 +91,6 @@ def extract_hidden_columns(
             parts.append((column, length, descending))
         rewritten.append(dataclasses.replace(key, name=name, parts=parts))
     return rewritten, added
-
-
-def _find_free_name(used: set[str]) -> str:
-    number, name = 1, "functional_index"
-    while name in used:
-        number += 1
-        name = f"functional_index_{number}"
-    return name
 
 
 def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
@@ -118,17 +109,7 @@ def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expre
     kind = infer_expression_type(run, table, text)
     if kind.name in GEOMETRY_TYPES:
         raise mysql_error(3760)
-    if kind.name in (
-        "tinytext",
-        "text",
-        "mediumtext",
-        "longtext",
-        "tinyblob",
-        "blob",
-        "mediumblob",
-        "longblob",
-        "json",
-    ):
+    if kind.name in TEXT_BYTES or kind.name == "json":
         raise mysql_error(3757)
     return ColumnSpec(
         name,
@@ -144,6 +125,6 @@ def infer_expression_type(run: DdlRun, table: Table, expression: str) -> ColumnT
     """Return the type of `expression` over the columns of `table`."""
     sql = f"SELECT {expression} FROM {backtick(table.name)}"
     catalog = Catalog(tables={(table.database, table.name): table})
-    plan_ctx = PlanContext(catalog, table.database, run.ctx, run.engine, run.services, sql, needs=RequiredPrivileges())
+    plan_ctx = run.make_context(catalog, sql, table.database)
     (output,) = describe_query(parse_one_mysql(sql, []), plan_ctx)
     return result_type(output.type)

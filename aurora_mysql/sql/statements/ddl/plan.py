@@ -15,6 +15,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
@@ -84,6 +85,11 @@ class DdlRun:
         """The date validation rules of the session's sql_mode."""
         return self.ctx.settings.date_rules
 
+    def make_context(self, catalog: Catalog, sql: str, database: str = "") -> PlanContext:
+        """Return the context for planning a query of this statement. Its privileges are recorded, but not checked."""
+        needs = RequiredPrivileges()
+        return PlanContext(catalog, database or self.database, self.ctx, self.engine, self.services, sql, needs=needs)
+
     def refuse_read_only(self) -> None:
         """Raise 1792 in a read-only session. A read-only transaction has ended with the implicit commit."""
         if self.services.variables.get("transaction_read_only", self.ctx):
@@ -152,10 +158,17 @@ class DdlPlan:
         return await self._action(run)
 
 
-async def ok_with_note(run: DdlRun, errno: int, *args: object) -> Ok:
+def ok_with_note(run: DdlRun, errno: int, *args: object) -> Ok:
     """Report error `errno` as a note and return OK."""
     run.ctx.warn("Note", errno, mysql_error(errno, *args).message)
     return Ok(warnings=1)
+
+
+def raise_or_note(run: DdlRun, errno: int, *args: object, lenient: bool) -> Ok:
+    """Raise error `errno`, or report it as a note if the statement has IF [NOT] EXISTS."""
+    if not lenient:
+        raise mysql_error(errno, *args)
+    return ok_with_note(run, errno, *args)
 
 
 def capture_creation(run: DdlRun, definer: str, database: str) -> Creation:

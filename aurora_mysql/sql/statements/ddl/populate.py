@@ -25,8 +25,6 @@ from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
-from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
@@ -85,16 +83,8 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
     shape = parameterize(statement)
     tree, _ = parse_fingerprint(shape, statement.text)
     engine, ctx = run.engine, run.ctx
-    plan_ctx = PlanContext(
-        ctx.overlay_temporary_tables(engine.catalog),
-        run.database,
-        ctx,
-        engine,
-        run.services,
-        statement.text,
-        shape.params,
-        needs=RequiredPrivileges(),
-    )
+    plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
+    plan_ctx.params = shape.params
     with privileges.check_after_planning(engine.catalog, ctx, plan_ctx.needs):
         tables = plan_materialized_subqueries(tree, plan_ctx, plan_select)
         outputs = describe_query(tree.copy(), plan_ctx)
@@ -170,9 +160,7 @@ async def insert_selected(
     """Insert the query's rows into the in-memory table, or with `columns` possibly return them as columns."""
     engine, ctx = run.engine, run.ctx
     table = rows.table
-    plan_ctx = PlanContext(
-        engine.catalog, run.database, ctx, engine, run.services, spec.select, needs=RequiredPrivileges()
-    )
+    plan_ctx = run.make_context(engine.catalog, spec.select)
     targets: list[Column] = []
     for output in selected.columns:
         column = table.column(output.name)

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
 from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
@@ -13,12 +17,12 @@ from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_part
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.statements.ddl import databases, tables
 from aurora_mysql.sql.statements.ddl.alter import alter_table
-from aurora_mysql.sql.statements.ddl.plan import Action, DdlPlan
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan
 from aurora_mysql.sql.statements.ddl.programs.routines import plan_routine
 from aurora_mysql.sql.statements.ddl.temporary import create_temporary, drop_temporary
-from aurora_mysql.sql.statements.ddl.truncate_digests import DIGEST_TABLE, TruncateDigestsPlan
 from aurora_mysql.sql.statements.ddl.views import plan_create_view, plan_drop_view
 
 _SCHEMA_OBJECTS = frozenset(("DATABASE", "SCHEMA", "TABLE", "INDEX", "VIEW", "TABLES"))
@@ -32,6 +36,8 @@ _MAX_OPTION_TOKENS = 14
 _UNSUPPORTED = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "SERVER", "TABLESPACE", "LOGFILE", "UNDO", "SPATIAL",
                 "RESOURCE", "INSTANCE", "AGGREGATE")  # fmt: skip
 
+#: The only system table that a statement can change.
+DIGEST_TABLE = ("performance_schema", "events_statements_summary_by_digest")
 #: Maximum length of a token in a definition. No valid column default is longer in any notation.
 _MAX_LITERAL_LENGTH = 1 << 18
 
@@ -158,22 +164,23 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if cur.accept_any("USING", "TYPE"):
             cur.expect_any("BTREE", "HASH", "RTREE")
         cur.expect_word("ON")
-        target = cur.expect_name()
-        index = parse_key_parts(cur, kind or "KEY", name)
-        alter = AlterSpec(*target)
-        _parse_algorithm_and_lock(cur, alter)
-        alter.add("add key", key=index)
-        plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
-        return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
-    if cur.peek_any(*_UNSUPPORTED):
-        raise unsupported(f"CREATE {cur.next().upper}")
-    raise cur.syntax_error()
+        alter = AlterSpec(*cur.expect_name())
+        alter.add("add key", key=parse_key_parts(cur, kind or "KEY", name))
+        return _plan_index_change(cur, plan_ctx, alter)
+    raise _unknown_object_error(cur, "CREATE")
 
 
-def _parse_algorithm_and_lock(cur: TokenCursor, alter: AlterSpec) -> None:
+def _unknown_object_error(cur: TokenCursor, verb: str) -> MySQLError:
+    return unsupported(f"{verb} {cur.next().upper}") if cur.peek_any(*_UNSUPPORTED) else cur.syntax_error()
+
+
+def _plan_index_change(cur: TokenCursor, plan_ctx: PlanContext, alter: AlterSpec) -> Plan:
+    """Parse the options that end CREATE INDEX or DROP INDEX, and plan the equivalent ALTER TABLE."""
     while cur.peek_any("ALGORITHM", "LOCK"):
         parse_algorithm_or_lock(cur, alter)
     cur.expect_end()
+    plan_ctx.require_on_table("INDEX", alter.database or plan_ctx.database, alter.name)
+    return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
 
 
 def _parse_database_options(cur: TokenCursor) -> tuple[str | None, str | None]:
@@ -226,20 +233,16 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return DdlPlan(plan_ctx, lambda run: alter_table(run, spec))
     if cur.peek_any("ALGORITHM", "DEFINER", "SQL", "VIEW"):
         return plan_create_view(cur, plan_ctx, alter=True)
-    if cur.peek_any(*_UNSUPPORTED):
-        raise unsupported(f"ALTER {cur.next().upper}")
-    raise cur.syntax_error()
+    raise _unknown_object_error(cur, "ALTER")
 
 
 def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    action: Action
     if cur.accept_any("DATABASE", "SCHEMA"):
         if_exists = cur.accept_word("IF", "EXISTS")
         name = cur.expect_ident()
         cur.expect_end()
         plan_ctx.require("DROP", name)
-        action = lambda run: databases.drop_database(run, name, if_exists)  # noqa: E731
-        return DdlPlan(plan_ctx, action)
+        return DdlPlan(plan_ctx, lambda run: databases.drop_database(run, name, if_exists))
     temporary = cur.accept_word("TEMPORARY")
     if cur.accept_any("TABLE", "TABLES"):
         if_exists = cur.accept_word("IF", "EXISTS")
@@ -256,12 +259,22 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if cur.accept_word("INDEX"):
         name = cur.expect_ident()
         cur.expect_word("ON")
-        target = cur.expect_name()
-        alter = AlterSpec(*target)
-        _parse_algorithm_and_lock(cur, alter)
+        alter = AlterSpec(*cur.expect_name())
         alter.add("drop key", name=name)
-        plan_ctx.require_on_table("INDEX", target[0] or plan_ctx.database, target[1])
-        return DdlPlan(plan_ctx, lambda run: alter_table(run, alter))
-    if cur.peek_any(*_UNSUPPORTED):
-        raise unsupported(f"DROP {cur.next().upper}")
-    raise cur.syntax_error()
+        return _plan_index_change(cur, plan_ctx, alter)
+    raise _unknown_object_error(cur, "DROP")
+
+
+class TruncateDigestsPlan:
+    """Clears this instance's digests. It commits like any TRUNCATE, but writes nothing, so it also runs on a reader."""
+
+    columns: list[ResultColumn] | None = None
+    is_ddl = True
+    writes = needs_transaction = cacheable = False
+
+    def __init__(self, services: InstanceServices) -> None:
+        self._services = services
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        self._services.flush_digests().clear()
+        return Ok()

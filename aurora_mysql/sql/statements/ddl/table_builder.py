@@ -46,7 +46,7 @@ MAX_KEY_BYTES = 3072
 MAX_COLUMNS = 1017
 MAX_ROW_BYTES = 65535
 
-_BLOBS = {"tinytext", "text", "mediumtext", "longtext", "tinyblob", "blob", "mediumblob", "longblob"}
+_BLOBS = frozenset(TEXT_BYTES)
 _STRINGS = _BLOBS | {"char", "varchar", "binary", "varbinary"}
 _AUTO_INCREMENT_TYPES = {"tinyint", "smallint", "mediumint", "int", "bigint", "float", "double"}
 _TYPE_BYTES = {
@@ -379,23 +379,16 @@ def finish_generated(columns: Sequence[Column], table: Table) -> tuple[Column, .
         MySQLError: 1054, 3102, 3107, 3109, 3772.
     """
 
-    def unknown(name: str) -> MySQLError:
-        return mysql_error(1054, name, "generated column function")
+    def normalize(expression: str, clause: str) -> str:
+        return canonicalize(strip_qualifiers(expression, table), names, lambda name: mysql_error(1054, name, clause))
 
     finished = []
     names = column_name_map(columns)
     for column in columns:
         if column.generated is not None:
-            column = replace(column, generated=canonicalize(strip_qualifiers(column.generated, table), names, unknown))
+            column = replace(column, generated=normalize(column.generated, "generated column function"))
         elif column.default_is_expr and not is_current_timestamp(column.default):
-            column = replace(
-                column,
-                default=canonicalize(
-                    strip_qualifiers(column.default or "", table),
-                    names,
-                    lambda name: mysql_error(1054, name, "default value expression"),
-                ),
-            )
+            column = replace(column, default=normalize(column.default or "", "default value expression"))
         finished.append(column)
     check_generated(finished)
     return tuple(finished)

@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from functools import partial
+from typing import TypeVar
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table, Trigger
@@ -39,6 +40,7 @@ from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, keep
 from aurora_mysql.sql.statements.ddl.temporary import find_temporary_table, truncate_temporary
 
 Name = tuple[str, str]
+_T = TypeVar("_T")
 
 #: A definition with more parts is built in a worker thread; each part takes about 50 us.
 THREAD_PARTS_THRESHOLD = 100
@@ -51,7 +53,7 @@ async def create_table(run: DdlRun, spec: TableSpec) -> Result:
             return await _create_from_select(run, spec)
         async with run.engine.with_table_exclusive(run.ctx, ()):
             if _is_skipped(run, spec):
-                return await ok_with_note(run, 1050, spec.name)
+                return ok_with_note(run, 1050, spec.name)
             if spec.like is None:
                 substitute_engine(run, spec.options)
                 apply_implicit_timestamps(run, spec.columns)
@@ -65,7 +67,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
     engine, ctx = run.engine, run.ctx
     engine.check_write(ctx)
     if _is_skipped(run, spec):
-        return await ok_with_note(run, 1050, spec.name)
+        return ok_with_note(run, 1050, spec.name)
     substitute_engine(run, spec.options)
     apply_implicit_timestamps(run, spec.columns)
     selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
@@ -78,7 +80,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
         result, columns = await insert_selected(run, spec, rows, selected, columns=True)
         async with engine.with_table_exclusive(ctx, ()):
             if _is_skipped(run, spec):
-                return await ok_with_note(run, 1050, spec.name)
+                return ok_with_note(run, 1050, spec.name)
             if run.catalog is not catalog:
                 await _build_table(run, spec)  # another table may have taken the name of a constraint
             table = dataclasses.replace(
@@ -158,7 +160,7 @@ async def drop_tables(run: DdlRun, names: Sequence[Name], if_exists: bool) -> Re
     for key in temporary:
         run.ctx.temporary.remove(key)
     for name in missing:
-        await ok_with_note(run, 1051, name)
+        ok_with_note(run, 1051, name)
     return Ok(warnings=len(missing))
 
 
@@ -231,7 +233,6 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
     ):
         before = run.catalog
         catalog = before
-        touched: dict[int, Table] = {}
         for old, new in pairs:
             source = (run.resolve_schema(old[0]), old[1])
             target = (run.get_writable_schema(new[0]).name, check_identifier(new[1]))
@@ -247,24 +248,15 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
             if table is None:
                 raise mysql_error(1146, *source)
             catalog = catalog.apply(build_rename_delta(catalog, table, target))
-        tables: dict[Name, Table | None] = {}
-        for key in {**before.tables, **catalog.tables}:
-            if before.tables.get(key) is not catalog.tables.get(key):
-                tables[key] = catalog.tables.get(key)
-                if key in before.tables:
-                    touched[before.tables[key].id] = before.tables[key]
-        views = {
-            key: catalog.views.get(key)
-            for key in {**before.views, **catalog.views}
-            if before.views.get(key) is not catalog.views.get(key)
-        }
-        triggers = {
-            key: catalog.triggers.get(key)
-            for key, trigger in before.triggers.items()
-            if catalog.triggers.get(key) is not trigger
-        }
-        await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), list(touched.values()))
+        tables = _find_changes(before.tables, catalog.tables)
+        views, triggers = _find_changes(before.views, catalog.views), _find_changes(before.triggers, catalog.triggers)
+        touched = [before.tables[key] for key in tables if key in before.tables]
+        await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), touched)
     return Ok()
+
+
+def _find_changes(before: Mapping[Name, _T], after: Mapping[Name, _T]) -> dict[Name, _T | None]:
+    return {key: after.get(key) for key in {**before, **after} if before.get(key) is not after.get(key)}
 
 
 def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogDelta:

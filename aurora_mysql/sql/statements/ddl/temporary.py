@@ -21,7 +21,7 @@ from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns, expand_functional_keys
 from aurora_mysql.sql.statements.ddl.partitions.rules import validate_partitioning
-from aurora_mysql.sql.statements.ddl.plan import DdlRun, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import DdlRun, ok_with_note, raise_or_note
 from aurora_mysql.sql.statements.ddl.populate import add_selected_columns, insert_selected, run_select
 from aurora_mysql.sql.statements.ddl.rows.auto_increment import compute_counter
 from aurora_mysql.sql.statements.ddl.rows.batches import build_batch, register, run_on_column_store, to_rows
@@ -54,9 +54,7 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
     database = run.get_writable_schema(spec.database)
     key = (database.name, spec.name)
     if key in run.ctx.temporary.tables:
-        if spec.if_not_exists:
-            return await ok_with_note(run, 1050, spec.name)
-        raise mysql_error(1050, spec.name)
+        return raise_or_note(run, 1050, spec.name, lenient=spec.if_not_exists)
     if spec.foreign_keys:
         raise mysql_error(1215)
     substitute_engine(run, spec.options)
@@ -100,19 +98,15 @@ async def drop_temporary(run: DdlRun, names: Sequence[Name], if_exists: bool) ->
     if missing and not if_exists:
         raise mysql_error(1051, ",".join(missing))
     for missing_name in missing:
-        await ok_with_note(run, 1051, missing_name)
+        ok_with_note(run, 1051, missing_name)
     for key in keys:
         run.ctx.temporary.remove(key)
     return Ok(warnings=len(missing))
 
 
 async def truncate_temporary(run: DdlRun, table: Table) -> Result:
-    _add(
-        run,
-        dataclasses.replace(
-            table, id=next_temporary_id(), auto_increment=1, create_time_us=time.time_ns() // 1000
-        ),
-    )  # fmt: skip
+    now_us = time.time_ns() // 1000
+    _add(run, dataclasses.replace(table, id=next_temporary_id(), auto_increment=1, create_time_us=now_us))
     return Ok()
 
 

@@ -16,7 +16,7 @@ from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.compiler.queries import compile_select, describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, mark_metadata_only
+from aurora_mysql.sql.context.required_privileges import mark_metadata_only
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.statements import check_text
@@ -64,9 +64,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         cur.expect_op(")")
     cur.expect_word("AS")
     definition, option = _parse_body(cur)
-    spec = ViewSpec(
-        database, name, definition, columns, replace, alter, definer, security, algorithm, option
-    )  # fmt: skip
+    spec = ViewSpec(database, name, definition, columns, replace, alter, definer, security, algorithm, option)
     plan_ctx.require("CREATE VIEW", database or plan_ctx.database, name)
     if replace or alter:
         plan_ctx.require("DROP", database or plan_ctx.database, name)
@@ -79,7 +77,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
     tree = parse_one_mysql(definition, [])
     _mark_own_tables(tree)
     compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
-    return DdlPlan(plan_ctx, lambda run: _create(run, spec, plan_ctx))
+    return DdlPlan(plan_ctx, lambda run: _create(run, spec))
 
 
 def parse_definer(cur: TokenCursor, plan_ctx: PlanContext) -> str:
@@ -136,7 +134,7 @@ def _parse_body(cur: TokenCursor) -> tuple[str, str]:
     return cur.text_between(start, end), option
 
 
-async def _create(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> Result:
+async def _create(run: DdlRun, spec: ViewSpec) -> Result:
     async with run.lock_schema(new_names=[(run.resolve_schema(spec.database), spec.name)]):
         database = run.get_writable_schema(spec.database)
         key = (database.name, check_identifier(spec.name))
@@ -148,15 +146,15 @@ async def _create(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> Result:
         if spec.alter and key not in catalog.views:
             raise mysql_error(1146, *key)
         # Use a worker thread, because this definition or that of a nested view may be large.
-        view = await asyncio.to_thread(_build_view, run, spec, plan_ctx, key)
+        view = await asyncio.to_thread(_build_view, run, spec, key)
         await run.commit(CatalogDelta(views={key: view}))
     return Ok()
 
 
-def _build_view(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext, key: tuple[str, str]) -> View:
+def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
     """Build and validate the view to store under `key`."""
     catalog = run.engine.catalog
-    columns, definition = _resolve_columns(run, spec, plan_ctx)
+    columns, definition = _resolve_columns(run, spec)
     view = View(
         key[0],
         spec.name,
@@ -176,23 +174,15 @@ def _build_view(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext, key: tuple[s
     return view
 
 
-def _resolve_columns(run: DdlRun, spec: ViewSpec, plan_ctx: PlanContext) -> tuple[tuple[str, ...], str]:
+def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
     """Validate the SELECT. Return the view's column names and the SELECT with its star expanded."""
     tree = parse_one_mysql(spec.definition, [])
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
         raise mysql_error(1351)
     for node in tree.find_all(exp.Table):
-        if (node.db or plan_ctx.database, node.name) in run.ctx.temporary.tables:
+        if (node.db or run.database, node.name) in run.ctx.temporary.tables:
             raise mysql_error(1352, node.name)
-    inner = PlanContext(
-        run.engine.catalog,
-        plan_ctx.database,
-        run.ctx,
-        run.engine,
-        run.services,
-        spec.definition,
-        needs=RequiredPrivileges(),
-    )
+    inner = run.make_context(run.engine.catalog, spec.definition)
     result_names = [c.name for c in describe_query(tree, inner)]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
@@ -269,7 +259,7 @@ async def _drop(run: DdlRun, names: Sequence[tuple[str, str]], if_exists: bool) 
         if missing and not if_exists:
             raise mysql_error(1051, ",".join(missing))
         for missing_name in missing:
-            await ok_with_note(run, 1051, missing_name)
+            ok_with_note(run, 1051, missing_name)
         if views:
             await run.commit(CatalogDelta(views=views))
     return Ok(warnings=len(missing))

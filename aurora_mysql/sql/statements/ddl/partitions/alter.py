@@ -11,15 +11,11 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, PartitionPath, split_values
 from aurora_mysql.engine.rows.changes import deletion
-from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
-from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import compile_select, compile_target_rows
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
-from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.parse.ddl.partitions import MAINTENANCE_ACTIONS, PartitionAction, check_values_clause
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map
@@ -28,6 +24,7 @@ from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.partitions.rules import to_sort_key, validate_partitioning, validate_subpartitions
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.populate import run_select
+from aurora_mysql.sql.statements.ddl.rows.generated import run_compiled
 
 
 async def apply_partitioning(run: DdlRun, table: Table, partitioning: Partitioning) -> Table:
@@ -220,28 +217,17 @@ async def select_rows(run: DdlRun, table: Table, condition: str, items: str = "1
     """Return the storage rows that match `condition` (which may end in LIMIT), each followed by `items`."""
     tree, plan_ctx = _parse_query(run, table, items, condition)
     rows = bind_target_rows(tree, tree.args["from_"].this, tree.expressions, plan_ctx)
-    return await _fetch(run, compile_target_rows(rows, for_rows=False))
+    return [tuple(row) for row in await run_compiled(run, compile_target_rows(rows, for_rows=False))]
 
 
 async def count_matching_rows(run: DdlRun, table: Table, condition: str) -> int:
-    ((count,),) = await _fetch(run, compile_select(*_parse_query(run, table, "COUNT(*)", condition)))
+    ((count,),) = await run_compiled(run, compile_select(*_parse_query(run, table, "COUNT(*)", condition)))
     return int(count)
 
 
 def _parse_query(run: DdlRun, table: Table, items: str, condition: str) -> tuple[exp.Expression, PlanContext]:
-    sql, engine = f"SELECT {items} FROM {backtick(table.database)}.{backtick(table.name)} WHERE {condition}", run.engine
-    plan_ctx = PlanContext(engine.catalog, run.database, run.ctx, engine, run.services, sql, needs=RequiredPrivileges())
-    return parse_one_mysql(sql, []), plan_ctx
-
-
-async def _fetch(run: DdlRun, query: CompiledQuery) -> list[Row]:
-    transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
-    try:
-        values = bind_sources(query.sources, run.ctx, None, [])
-        result = await run_query(transaction, query.sql, values, tables=query.tables)
-    finally:
-        await transaction.rollback()
-    return [tuple(row) for row in result.rows]
+    sql = f"SELECT {items} FROM {backtick(table.database)}.{backtick(table.name)} WHERE {condition}"
+    return parse_one_mysql(sql, []), run.make_context(run.engine.catalog, sql)
 
 
 async def _commit(run: DdlRun, table: Table, changes: Sequence[TableChange] = ()) -> Result:

@@ -75,9 +75,7 @@ def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
         else:
             cur.expect_word("EVERY")
             spec.every = _read_expression(cur, UNITS + UNSUPPORTED_UNITS)
-            spec.unit = cur.accept_any(*UNITS, *UNSUPPORTED_UNITS) or ""
-            if not spec.unit:
-                raise cur.syntax_error()
+            spec.unit = cur.expect_any(*UNITS, *UNSUPPORTED_UNITS)
             if cur.accept_word("STARTS"):
                 spec.starts = _read_expression(cur, _CLAUSES)
             if cur.accept_word("ENDS"):
@@ -94,8 +92,7 @@ def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
     elif cur.accept_word("DISABLE"):
         spec.changes["status"] = "DISABLED"
         if cur.accept_word("ON"):
-            if cur.accept_any("SLAVE", "REPLICA") is None:
-                raise cur.syntax_error()
+            cur.expect_any("SLAVE", "REPLICA")
             spec.changes["status"] = "SLAVESIDE_DISABLED"
     if cur.accept_word("COMMENT"):
         spec.changes["comment"] = cur.expect_string()
@@ -109,9 +106,7 @@ def _parse_clauses(cur: TokenCursor, *, alter: bool) -> EventSpec:
 def _read_expression(cur: TokenCursor, ends: Collection[str]) -> str:
     """Return the SQL text up to the first of the keywords `ends` that is outside parentheses."""
     start, depth = cur.position, 0
-    while not cur.at_end:
-        token = cur.peek()
-        assert token is not None
+    while (token := cur.peek()) is not None:
         if depth == 0 and (
             token.text == ";" or (token.kind == "word" and token.upper in ends and cur.position > start)
         ):
@@ -170,7 +165,7 @@ async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, define
             if not _is_skipped(run, database, name, if_not_exists):
                 event = Event(run.resolve_schema(database), name, **spec.changes, **schedule, creation=creation)
                 return await _store_new(run, event)
-    return await ok_with_note(run, 1537, name)
+    return ok_with_note(run, 1537, name)
 
 
 def _is_skipped(run: DdlRun, database: str, name: str, if_not_exists: bool) -> bool:
@@ -186,9 +181,9 @@ async def _store_new(run: DdlRun, event: Event) -> Result:
     event = _disable_if_replicated(run, event)
     if event.status == "ENABLED" and is_expired(event, event.creation.created_us):
         if not event.preserve:
-            return await ok_with_note(run, 1588)
+            return ok_with_note(run, 1588)
         event = dataclasses.replace(event, status="DISABLED")
-        await ok_with_note(run, 1544)
+        ok_with_note(run, 1544)
     await run.commit(CatalogDelta(events={(event.database, event.name): event}))
     return Ok(warnings=len(run.ctx.warnings))
 
@@ -225,7 +220,7 @@ async def _store_altered(
         if not changed.preserve:
             raise mysql_error(1589)
         changed = dataclasses.replace(changed, status="DISABLED")
-        await ok_with_note(run, 1544)
+        ok_with_note(run, 1544)
     await run.commit(CatalogDelta(events={(schema, name): None, key: changed}))
     return Ok(warnings=len(run.ctx.warnings))
 
@@ -248,7 +243,7 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             if key not in run.engine.catalog.events:
                 if not if_exists:
                     raise mysql_error(1539, name)
-                return await ok_with_note(run, 1305, "Event", name)
+                return ok_with_note(run, 1305, "Event", name)
             check_system_definer(run.engine.catalog, run.ctx, run.engine.catalog.events[key].creation.definer)
             await run.commit(CatalogDelta(events={key: None}))
         return Ok()

@@ -19,7 +19,7 @@ from aurora_mysql.sql.routines.program import remaining_body, routine_program, t
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
 from aurora_mysql.sql.statements.admin.grants import merge_grant
-from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note
+from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note, raise_or_note
 from aurora_mysql.sql.statements.ddl.programs.events import plan_event
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.ddl.views import get_current_definer, parse_definer
@@ -70,10 +70,7 @@ def _parse_characteristics(cur: TokenCursor) -> dict[str, object]:
         elif cur.accept_word("DETERMINISTIC"):
             options["deterministic"] = True
         elif cur.accept_word("SQL", "SECURITY"):
-            security = cur.accept_any("DEFINER", "INVOKER")
-            if security is None:
-                raise cur.syntax_error()
-            options["security"] = security
+            options["security"] = cur.expect_any("DEFINER", "INVOKER")
         else:
             for words in _ACCESS:
                 if cur.accept_word(*words):
@@ -106,14 +103,12 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
         built_in = find_rds_procedure(run.resolve_schema(database), kind, name)
         if built_in is not None and built_in.body == body:
             # A dump of all databases includes these procedures, and must be restorable.
-            return await ok_with_note(run, 1304, kind, name)
+            return ok_with_note(run, 1304, kind, name)
         async with run.lock_schema(database):
             schema = run.get_writable_schema(database).name
             key = (schema, kind, check_identifier(name).lower())
             if key in run.engine.catalog.routines:
-                if if_not_exists:
-                    return await ok_with_note(run, 1304, kind, name)
-                raise mysql_error(1304, kind, name)
+                return raise_or_note(run, 1304, kind, name, lenient=if_not_exists)
             creation = capture_creation(run, definer, schema)
             routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
             try:
@@ -124,7 +119,7 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
             await run.commit(CatalogDelta(routines={key: routine}, grants=grants))
         if kind == "FUNCTION" and is_builtin(name):
             # The function can be called only by its qualified name.
-            return await ok_with_note(run, 1585, name)
+            return ok_with_note(run, 1585, name)
         return Ok()
 
     return DdlPlan(plan_ctx, create)
@@ -194,9 +189,7 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
         table = run.get_table(schema, table_name)
         key = (schema, check_identifier(name))
         if key in catalog.triggers:
-            if if_not_exists:
-                return await ok_with_note(run, 1359)
-            raise mysql_error(1359)
+            return raise_or_note(run, 1359, lenient=if_not_exists)
         same = [t for t in catalog.triggers_of.get((schema, table.name), ()) if (t.timing, t.event) == (timing, event)]
         names = [t.name for t in same]
         if other and other not in names:
@@ -226,11 +219,11 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
         schema = run.resolve_schema(database)
         key = (schema, kind, name.lower())
         if find_rds_procedure(*key) is not None:
-            return await _report_missing(run, if_exists, mysql_error(3552, "mysql"))
+            return raise_or_note(run, 3552, "mysql", lenient=if_exists)
         async with run.lock_schema():
             catalog = run.engine.catalog
             if key not in catalog.routines:
-                return await _report_missing(run, if_exists, mysql_error(1305, kind, f"{schema}.{name}"))
+                return raise_or_note(run, 1305, kind, f"{schema}.{name}", lenient=if_exists)
             check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
             level = (schema, routine_level(kind, name))
             revoked = {k: None for k in catalog.grants if k[2:] == level}
@@ -251,17 +244,10 @@ def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exist
         async with run.lock_schema(tables=tables):
             trigger = run.engine.catalog.triggers.get(key)
             if trigger is None:
-                return await _report_missing(run, if_exists, mysql_error(1360))
+                return raise_or_note(run, 1360, lenient=if_exists)
             if (trigger.database, trigger.table) not in tables:
                 raise StalePlanError("the trigger needs the lock and the privilege of another table")
             await run.commit(CatalogDelta(triggers={key: None}))
         return Ok()
 
     return DdlPlan(plan_ctx, drop)
-
-
-async def _report_missing(run: DdlRun, if_exists: bool, error: MySQLError) -> Result:
-    if not if_exists:
-        raise error
-    run.ctx.warn("Note", error.errno, error.message)
-    return Ok(warnings=1)

@@ -113,9 +113,7 @@ def needs_new_id(old: Table, altered: AlteredTable) -> bool:
         return True
     if adds_unique_index(old, altered):
         return True
-    if collation_key_columns(old) != collation_key_columns(new) and [c.name for c in collation_key_columns(old)] != [
-        c.name for c in collation_key_columns(new)
-    ]:
+    if [c.name for c in collation_key_columns(old)] != [c.name for c in collation_key_columns(new)]:
         return True
     return any(
         values_may_change(previous, column)

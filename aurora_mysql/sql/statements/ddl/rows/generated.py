@@ -16,9 +16,8 @@ from aurora_mysql.engine.time_slice import TimeSlice, clear_in_slices
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import compile_select
-from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.functions.scalar.regexps import allow_old_syntax
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
@@ -51,30 +50,32 @@ async def evaluate(
     run: DdlRun, table: Table, rows: Sequence[Row], expressions: Sequence[str], targets: Sequence[Column] = ()
 ) -> list[tuple[Value, ...]]:
     """Evaluate `expressions` (SQL text) for each storage row of `table`, adapted to the `targets` columns if given."""
-    engine, ctx = run.engine, run.ctx
     width = len(table.columns)
     async with open_scratch_table(run, _add_row_number(table)) as memory:
         numbered = await asyncio.to_thread(lambda: [(*row[:width], n) for n, row in enumerate(rows)])
-        await ctx.temporary.apply([TableChange(memory.table.id, upserts=numbered)])
+        await run.ctx.temporary.apply([TableChange(memory.table.id, upserts=numbered)])
         await clear_in_slices(numbered)
         catalog = Catalog(tables={(memory.table.database, memory.table.name): memory.table})
         sql = f"SELECT {', '.join(expressions)} FROM {backtick(memory.table.name)} ORDER BY `{_ROW_NUMBER}`"
-        plan_ctx = PlanContext(
-            catalog, memory.table.database, ctx, engine, run.services, sql, needs=RequiredPrivileges()
-        )
+        plan_ctx = run.make_context(catalog, sql, memory.table.database)
         query = parse_one_mysql(sql, [])
         allow_old_syntax(query)
         for item, target in zip(list(query.expressions), targets, strict=False):
             item.replace(for_column(item, target, table))
-        select = compile_select(query, plan_ctx)
-        transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
-        try:
-            values = bind_sources(select.sources, ctx, None, [])
-            result = await run_query(transaction, select.sql, values, tables=select.tables)
-        finally:
-            await transaction.rollback()
+        values = await run_compiled(run, compile_select(query, plan_ctx))
         await clear_in_slices(memory.rows)
-    return await asyncio.to_thread(_replace_booleans, result.rows)
+    return await asyncio.to_thread(_replace_booleans, values)
+
+
+async def run_compiled(run: DdlRun, query: CompiledQuery) -> Sequence[Row]:
+    """Run a query in DuckDB on the latest committed state."""
+    transaction = run.engine.begin(run.ctx, isolation="READ-COMMITTED", autocommit=True)
+    try:
+        values = bind_sources(query.sources, run.ctx, None, [])
+        result = await run_query(transaction, query.sql, values, tables=query.tables)
+    finally:
+        await transaction.rollback()
+    return result.rows
 
 
 def _replace_booleans(rows: Sequence[Row]) -> list[tuple[Value, ...]]:
