@@ -34,7 +34,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes
-from aurora_mysql.sql.statements.show.view_columns import view_columns
+from aurora_mysql.sql.statements.show.view_text import view_columns
 
 MAINTENANCE_DATABASE = "postgres"
 MAX_UNUSED_DATABASES = 8

@@ -149,7 +149,7 @@ TABLE = (
     Kind("FLUSH", "admin.server_statements:plan_flush", _COMMITTING),
     Kind("KILL", "admin.server_statements:plan_kill", Trait.PREPARABLE | Trait.LOCAL),
     Kind("RESET PERSIST", "admin.set_statement:plan_reset_persist"),
-    Kind("ALTER INSTANCE", "admin.alter_instance:plan_alter_instance"),
+    Kind("ALTER INSTANCE", "admin.server_statements:plan_alter_instance"),
     Kind("ALTER SYSTEM", "admin.fault_injection:plan_alter_system"),
     # Replication.
     Kind("CHANGE REPLICATION SOURCE, CHANGE MASTER", "replication.replica_statements:plan_change_source"),

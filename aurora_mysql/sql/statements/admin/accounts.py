@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
@@ -29,12 +29,10 @@ def parse_account(cur: TokenCursor, plan_ctx: PlanContext) -> Account:
         cur.next()
         if token.value:
             return name, str(token.value).lower()
-        host = cur.accept_string()
-        return name, (host if host is not None else cur.expect_ident()).lower()
-    if cur.accept_op("@"):
-        host = cur.accept_string()
-        return name, (host if host is not None else cur.expect_ident()).lower()
-    return name, "%"
+    elif not cur.accept_op("@"):
+        return name, "%"
+    host = cur.accept_string()
+    return name, (host if host is not None else cur.expect_ident()).lower()
 
 
 def parse_account_list(cur: TokenCursor, plan_ctx: PlanContext) -> list[Account]:
@@ -48,13 +46,23 @@ def build_drop_delta(catalog: Catalog, dropped: set[Account]) -> CatalogDelta | 
     users: dict[Account, User | None] = dict.fromkeys(dropped)
     for name, user in catalog.users.items():
         if name not in dropped and any(role[:2] in dropped for role in (*user.roles, *user.default_roles)):
-            users[name] = dataclasses.replace(
-                user,
-                roles=tuple(r for r in user.roles if r[:2] not in dropped),
-                default_roles=tuple(r for r in user.default_roles if r not in dropped),
-            )
+            users[name] = remove_roles(user, dropped)
     grants: dict[tuple[str, str, str, str], Grant | None] = {k: None for k in catalog.grants if k[:2] in dropped}
     return CatalogDelta(users=users, grants=grants)
+
+
+def remove_roles(user: User, removed: Collection[Account]) -> User:
+    roles = tuple(role for role in user.roles if role[:2] not in removed)
+    defaults = tuple(role for role in user.default_roles if role not in removed)
+    return dataclasses.replace(user, roles=roles, default_roles=defaults)
+
+
+def skip_accounts(ctx: SessionContext, operation: str, names: list[Account], errno: int, *, lenient: bool) -> None:
+    """Raise 1396 for the accounts that `operation` cannot act on. With IF [NOT] EXISTS, add note `errno` for each."""
+    if names and not lenient:
+        raise mysql_error(1396, operation, accounts_text(names))
+    for name in names:
+        ctx.warn("Note", errno, mysql_error(errno, *name).message)
 
 
 def raise_or_warn(ctx: SessionContext, error: MySQLError, *, lenient: bool) -> None:

@@ -21,8 +21,7 @@ from aurora_mysql.sql.statements.select.planner import plan_select
 
 def plan_checksum(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan the tokens after CHECKSUM. QUICK returns NULL, as InnoDB stores no checksums."""
-    if not cur.accept_any("TABLE", "TABLES"):
-        raise cur.syntax_error()
+    cur.expect_any("TABLE", "TABLES")
     names = cur.parse_list(cur.expect_name)
     quick = cur.accept_any("QUICK", "EXTENDED") == "QUICK"
     cur.expect_end()

@@ -88,8 +88,6 @@ def _interval_s(cur: TokenCursor) -> int:
     """Parse the final ``FOR INTERVAL n unit`` and return it in seconds."""
     cur.expect_word("FOR", "INTERVAL")
     amount = cur.expect_integer()
-    unit = cur.accept_any(*_UNITS_S)
-    if unit is None:
-        raise cur.syntax_error()
+    unit = cur.expect_any(*_UNITS_S)
     cur.expect_end()
     return amount * _UNITS_S[unit]

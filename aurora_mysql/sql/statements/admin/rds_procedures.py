@@ -9,23 +9,29 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from aurora_mysql.catalog.model import ColumnType, routine_level
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, ColumnType, routine_level
+from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import require_any
 from aurora_mysql.sql.context.plan import Plan, PlanContext, Privilege
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX, RETENTION_KEY
 from aurora_mysql.sql.context.variables.log_variables import GENERAL, SLOW
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.result import Result, ResultSet
+from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES
 from aurora_mysql.sql.routines.variables import value_converter
-from aurora_mysql.sql.statements.admin import rds_configuration
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.server_statements import find_session, flush_logs, may_kill
 from aurora_mysql.sql.statements.admin.set_statement import evaluate, plan_set
+
+#: Aurora MySQL has this one setting.
+_RETENTION = RETENTION_KEY.removeprefix(RDS_SETTING_PREFIX)
+_MAX_RETENTION_H = 90 * 24
+_DESCRIPTION = "The hours for which to keep binary logs. NULL means binlog_expire_logs_seconds."
 
 
 def plan_call(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -128,6 +134,46 @@ def _plan_backtrack(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run, schema=True, columns=columns)
 
 
+def list_settings(catalog: Catalog) -> list[tuple[Value, ...]]:
+    """Return the rows of mysql.rds_configuration: name, value and description."""
+    hours = catalog.globals.get(RETENTION_KEY)
+    return [(_RETENTION, None if hours is None else str(hours), _DESCRIPTION)]
+
+
+def _plan_show_configuration(arguments: list[str], plan_ctx: PlanContext) -> Plan:
+    columns = [from_type(heading, ColumnType("varchar", 100)) for heading in ("name", "value", "description")]
+
+    async def run(ctx: SessionContext) -> Result:
+        return ResultSet(columns, list_settings(plan_ctx.engine.catalog))
+
+    return ActionPlan(run, columns=columns)
+
+
+def _plan_set_configuration(arguments: list[str], plan_ctx: PlanContext) -> Plan:
+    engine = plan_ctx.engine
+
+    async def run(ctx: SessionContext) -> None:
+        setting, value = [await evaluate(text, plan_ctx.services, ctx) for text in arguments]
+        hours = _validate_setting(setting, value)
+        async with engine.with_table_exclusive(ctx, ()):
+            if hours != engine.catalog.globals.get(RETENTION_KEY):
+                await engine.commit_schema(ctx, CatalogDelta(globals={RETENTION_KEY: hours}), ())
+
+    return ActionPlan(run, schema=True)
+
+
+def _validate_setting(setting: Value, value: Value) -> int | None:
+    """Return the hours to store. Raises 1644, as a procedure's SIGNAL does."""
+    if setting is None or to_text(setting).lower() != _RETENTION:
+        raise MySQLError(1644, "45000", f"Unknown configuration name; the only one is '{_RETENTION}'")
+    if value is None:
+        return None
+    text = to_text(value).strip()
+    if not (text.isascii() and text.isdigit() and len(text) < 10 and 1 <= int(text) <= _MAX_RETENTION_H):
+        raise MySQLError(1644, "45000", f"'{_RETENTION}' must be NULL or between 1 and {_MAX_RETENTION_H}")
+    return int(text)
+
+
 #: The planner of each procedure, and the global privilege that may replace EXECUTE.
 _PLANNERS: dict[str, tuple[Callable[[list[str], PlanContext], Plan], str]] = {
     # Anybody may end their own sessions, so these two check EXECUTE when they know the target.
@@ -135,7 +181,7 @@ _PLANNERS: dict[str, tuple[Callable[[list[str], PlanContext], Plan], str]] = {
     "rds_kill_query": (partial(_plan_kill, "rds_kill_query"), "USAGE"),
     "rds_rotate_general_log": (partial(_plan_log_rotation, GENERAL), "RELOAD"),
     "rds_rotate_slow_log": (partial(_plan_log_rotation, SLOW), "RELOAD"),
-    "rds_set_configuration": (rds_configuration.plan_set_configuration, ""),
-    "rds_show_configuration": (rds_configuration.plan_show_configuration, ""),
+    "rds_set_configuration": (_plan_set_configuration, ""),
+    "rds_show_configuration": (_plan_show_configuration, ""),
     "rds_set_read_only": (_plan_set_read_only, "SYSTEM_VARIABLES_ADMIN"),
 }

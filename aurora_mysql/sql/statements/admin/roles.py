@@ -31,11 +31,12 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.accounts import (
     accept_exists,
-    accounts_text,
     build_drop_delta,
     parse_account_list,
     raise_or_warn,
+    remove_roles,
     schema_plan,
+    skip_accounts,
 )
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 
@@ -78,10 +79,7 @@ def plan_create_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [name for name in names if name in catalog.users]
         # Scripts for the releases that lacked the built-in role create it themselves.
-        if set(existing) - {SUPERUSER_ROLE} and not lenient:
-            raise mysql_error(1396, "CREATE ROLE", accounts_text(existing))
-        for user, host in existing:
-            ctx.warn("Note", 3163, f"Authorization ID '{user}'@'{host}' already exists.")
+        skip_accounts(ctx, "CREATE ROLE", existing, 3163, lenient=lenient or set(existing) == {SUPERUSER_ROLE})
         new = [name for name in names if name not in existing]
         check_definers(catalog, ctx, "CREATE ROLE", new)
         users: dict[Account, User | None] = {name: User(*name, locked=True, password_expired=True) for name in new}
@@ -100,10 +98,7 @@ def plan_drop_role(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         refuse_mandatory(ctx, catalog, names)
         missing = [name for name in names if name not in catalog.users]
-        if missing and not lenient:
-            raise mysql_error(1396, "DROP ROLE", accounts_text(missing))
-        for user, host in missing:
-            ctx.warn("Note", 3162, f"Authorization ID '{user}'@'{host}' does not exist.")
+        skip_accounts(ctx, "DROP ROLE", missing, 3162, lenient=lenient)
         dropped = {name for name in names if name in catalog.users}
         check_system_accounts(catalog, ctx, dropped)
         if not all(catalog.users[name].locked for name in dropped):
@@ -174,12 +169,7 @@ def plan_revoke_roles(cur: TokenCursor, plan_ctx: PlanContext, *, lenient: bool)
             for name in names:
                 if name not in catalog.users:
                     raise_or_warn(ctx, mysql_error(3523, *name), lenient=lenient)
-            user = catalog.users[account]
-            users[account] = dataclasses.replace(
-                user,
-                roles=tuple(r for r in user.roles if r[:2] not in names),
-                default_roles=tuple(r for r in user.default_roles if r not in names),
-            )
+            users[account] = remove_roles(catalog.users[account], names)
         return CatalogDelta(users=users)
 
     return schema_plan(plan_ctx, delta)

@@ -1,4 +1,4 @@
-"""KILL, FLUSH, DO, USE, and table maintenance."""
+"""KILL, FLUSH, DO, USE, ALTER INSTANCE, and table maintenance."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Catalog, ColumnType, Table
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.engine.duplicate_rows import describe_duplicates
 from aurora_mysql.engine.verify import find_mismatched_keys
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import ConfigError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import is_system_session
 from aurora_mysql.sql.access.visibility import Visibility
@@ -185,8 +185,7 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """
     keyword = cur.tokens[0].upper
     cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
-    if not cur.accept_any("TABLE", "TABLES"):
-        raise cur.syntax_error()
+    cur.expect_any("TABLE", "TABLES")
     names = cur.parse_list(cur.expect_name)
     for database, table in names:
         for privilege in (ANY_TABLE_PRIVILEGE,) if keyword == "CHECK" else ("SELECT", "INSERT"):
@@ -241,3 +240,33 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return ResultSet(columns, rows)
 
     return ActionPlan(run, columns=columns)
+
+
+def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan the words after ALTER INSTANCE. The statement affects only the instance that runs it, writer or reader.
+
+    Raises:
+        MySQLError: 1235 for any other action. The plan raises 1227 without CONNECTION_ADMIN, and 3888 if the files
+            cannot be used.
+    """
+    if not cur.accept_word("RELOAD", "TLS"):
+        raise unsupported("ALTER INSTANCE other than RELOAD TLS")
+    if cur.accept_word("FOR", "CHANNEL") and cur.expect_ident().lower() != "mysql_main":
+        raise unsupported("TLS channels other than mysql_main")
+    if cur.accept_word("NO", "ROLLBACK"):
+        raise unsupported("NO ROLLBACK ON ERROR")
+    cur.expect_end()
+    services = plan_ctx.services
+
+    async def reload(ctx: SessionContext) -> None:
+        catalog = services.engine.catalog
+        if not privileges.has_privilege(catalog, privileges.accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
+            raise mysql_error(1227, "CONNECTION_ADMIN")
+        if services.certificate is None or services.certificate.context is None:
+            raise mysql_error(3888, "TLS is not enabled")
+        try:
+            await services.certificate.reload()
+        except ConfigError as error:
+            raise mysql_error(3888, str(error)) from error
+
+    return ActionPlan(reload)

@@ -23,6 +23,7 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, query_for_value, split
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.routines.variables import query_values
+from aurora_mysql.sql.statements.admin.accounts import raise_or_warn
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.persist import persist_variables
 from aurora_mysql.sql.statements.admin.roles import check_mandatory
@@ -36,8 +37,6 @@ _SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
 _SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
 #: With ``@@`` and no scope, these apply only to the next transaction.
 _CHARACTERISTICS = ("transaction_isolation", "transaction_read_only")
-#: Shared result; must not be modified.
-_OK = Ok()
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,12 +204,10 @@ def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext, default_scope: st
         scope, _, name = str(token.value).rpartition(".")
         scope = scope or ("next" if name.lower() in _CHARACTERISTICS else "session")
         return _parse_system_assignment(cur, plan_ctx, scope, name)
-    if cur.accept_word("NAMES"):
+    if cur.accept_any("NAMES", "CHARSET"):
         return _parse_names(cur)
     if cur.accept_word("CHARACTER"):
         cur.expect_word("SET")
-        return _parse_names(cur)
-    if cur.accept_word("CHARSET"):
         return _parse_names(cur)
     return _parse_system_assignment(cur, plan_ctx, default_scope, cur.expect_ident())
 
@@ -281,9 +278,7 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     async def run(ctx: SessionContext) -> Result | None:
         persisted = [key for key in plan_ctx.engine.catalog.globals if not key.startswith(RDS_SETTING_PREFIX)]
         if name and name not in persisted:
-            if not if_exists:
-                raise mysql_error(3615, name)
-            ctx.warn("Warning", 3615, mysql_error(3615, name).message)
+            raise_or_warn(ctx, mysql_error(3615, name), lenient=if_exists)
             return None
         removed = [name] if name else [key for key in persisted if key not in ALWAYS_PERSISTED]
         if removed:

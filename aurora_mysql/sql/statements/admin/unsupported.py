@@ -5,8 +5,6 @@ Each behaves as in a MySQL server where the feature is unused or unavailable, or
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_for_read
@@ -18,25 +16,18 @@ from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 
-_NAME = ColumnType("varchar", 64)
-
-
-def _plan_empty_result(columns: Sequence[tuple[str, ColumnType]]) -> Plan:
-    """Return a plan for an empty result with these columns."""
-    result_columns = [from_type(name, column_type) for name, column_type in columns]
-
-    async def run(_: SessionContext) -> Result:
-        return ResultSet(result_columns, [])
-
-    return ActionPlan(run, columns=result_columns)
-
 
 def plan_help(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan HELP as if the help tables were empty, so clients report that nothing was found."""
     if cur.accept_string() is None:
         cur.expect_ident_or_keyword()
     cur.expect_end()
-    return _plan_empty_result([("name", _NAME), ("is_it_category", ColumnType("varchar", 1))])
+    columns = [from_type("name", ColumnType("varchar", 64)), from_type("is_it_category", ColumnType("varchar", 1))]
+
+    async def run(_: SessionContext) -> Result:
+        return ResultSet(columns, [])
+
+    return ActionPlan(run, columns=columns)
 
 
 def refuse_handler(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

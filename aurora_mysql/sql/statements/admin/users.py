@@ -24,6 +24,7 @@ from aurora_mysql.sql.statements.admin.accounts import (
     parse_account,
     parse_account_list,
     schema_plan,
+    skip_accounts,
 )
 from aurora_mysql.sql.statements.admin.password_history import ReusePolicy
 from aurora_mysql.sql.statements.admin.roles import (
@@ -66,33 +67,29 @@ def _parse_hash(cur: TokenCursor) -> str:
         raise mysql_error(1827) from None
 
 
-def _parse_specs(cur: TokenCursor, plan_ctx: PlanContext) -> list[_Spec]:
-    specs = []
-    while True:
-        spec = _Spec(parse_account(cur, plan_ctx))
-        if cur.accept_word("IDENTIFIED"):
-            if cur.accept_word("WITH"):
-                spec.plugin = _parse_plugin(cur, plan_ctx)
-            if cur.accept_word("BY"):
-                if cur.accept_word("RANDOM"):
-                    raise unsupported("IDENTIFIED BY RANDOM PASSWORD")
-                if cur.accept_word("PASSWORD"):
-                    spec.plugin, spec.auth_string = "mysql_native_password", cur.expect_string()
-                else:
-                    spec.password = cur.expect_string()
-            elif spec.plugin is not None and cur.accept_word("AS"):
-                spec.auth_string = _parse_hash(cur)
-            elif spec.plugin is None:
-                raise cur.syntax_error()
-            if cur.accept_word("REPLACE"):
-                raise unsupported("REPLACE of a password")
-            if cur.accept_word("RETAIN"):
-                raise unsupported("dual passwords")
-            if cur.accept_word("AND"):
-                raise unsupported("multifactor authentication")
-        specs.append(spec)
-        if not cur.accept_op(","):
-            return specs
+def _parse_spec(cur: TokenCursor, plan_ctx: PlanContext) -> _Spec:
+    spec = _Spec(parse_account(cur, plan_ctx))
+    if cur.accept_word("IDENTIFIED"):
+        if cur.accept_word("WITH"):
+            spec.plugin = _parse_plugin(cur, plan_ctx)
+        if cur.accept_word("BY"):
+            if cur.accept_word("RANDOM"):
+                raise unsupported("IDENTIFIED BY RANDOM PASSWORD")
+            if cur.accept_word("PASSWORD"):
+                spec.plugin, spec.auth_string = "mysql_native_password", cur.expect_string()
+            else:
+                spec.password = cur.expect_string()
+        elif spec.plugin is not None and cur.accept_word("AS"):
+            spec.auth_string = _parse_hash(cur)
+        elif spec.plugin is None:
+            raise cur.syntax_error()
+        if cur.accept_word("REPLACE"):
+            raise unsupported("REPLACE of a password")
+        if cur.accept_word("RETAIN"):
+            raise unsupported("dual passwords")
+        if cur.accept_word("AND"):
+            raise unsupported("multifactor authentication")
+    return spec
 
 
 def _parse_default_role(
@@ -149,7 +146,7 @@ def _apply_statement(user: User, spec: _Spec, default_plugin: str, options: Acco
 def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     require_any(plan_ctx, _CREATE_USER, ("INSERT", "mysql", ""))
     lenient = accept_exists(cur, "NOT")
-    specs = _parse_specs(cur, plan_ctx)
+    specs = cur.parse_list(lambda: _parse_spec(cur, plan_ctx))
     choice = _parse_default_role(cur, plan_ctx)
     options = parse_account_options(cur)
     cur.expect_end()
@@ -158,10 +155,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
     def delta(ctx: SessionContext, catalog: Catalog) -> CatalogDelta | None:
         existing = [spec.name for spec in specs if spec.name in catalog.users]
-        if existing and not lenient:
-            raise mysql_error(1396, "CREATE USER", accounts_text(existing))
-        for user, host in existing:
-            ctx.warn("Note", 3163, mysql_error(3163, user, host).message)
+        skip_accounts(ctx, "CREATE USER", existing, 3163, lenient=lenient)
         check_definers(catalog, ctx, "CREATE USER", [spec.name for spec in specs if spec.name not in existing])
         users: dict[Account, User | None] = {
             spec.name: _apply_statement(User(*spec.name, plugin=default_plugin), spec, default_plugin, options, reuse)
@@ -177,7 +171,7 @@ def plan_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def plan_alter_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     lenient = accept_exists(cur, "")
-    specs = _parse_specs(cur, plan_ctx)
+    specs = cur.parse_list(lambda: _parse_spec(cur, plan_ctx))
     choice = _parse_default_role(cur, plan_ctx)
     options = parse_account_options(cur)
     cur.expect_end()
@@ -242,10 +236,7 @@ def plan_drop_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         check_system_accounts(catalog, ctx, names)
         refuse_mandatory(ctx, catalog, [name for name in names if name in catalog.users])
         missing = [name for name in names if name not in catalog.users]
-        if missing and not lenient:
-            raise mysql_error(1396, "DROP USER", accounts_text(missing))
-        for user, host in missing:
-            ctx.warn("Note", 3162, mysql_error(3162, user, host).message)
+        skip_accounts(ctx, "DROP USER", missing, 3162, lenient=lenient)
         dropped = {name for name in names if name in catalog.users}
         check_definers(catalog, ctx, "DROP USER", dropped)
         return build_drop_delta(catalog, dropped)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 
@@ -16,6 +15,7 @@ from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
+from aurora_mysql.sql.statements.show.plan import parse_limit
 
 _NUMBERS = frozenset(("position", "file_size", "pos", "server_id", "end_log_pos", "port", "source_id", "master_id"))
 
@@ -57,7 +57,7 @@ def plan_show_files(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     file = cur.expect_string() if cur.accept_word("IN") else ""
     position = cur.expect_integer() if cur.accept_word("FROM") else 0
-    offset, count = _parse_limit(cur)
+    offset, count = parse_limit(cur)
     cur.expect_end()
     plan_ctx.require("REPLICATION SLAVE")
     columns = _define_columns("Log_name Pos Event_type Server_id End_log_pos Info")
@@ -77,16 +77,6 @@ def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return ResultSet(columns, stream(ctx))
 
     return ActionPlan(run, columns=columns)
-
-
-def _parse_limit(cur: TokenCursor) -> tuple[int, int]:
-    """Return the offset and the row count of an optional LIMIT clause."""
-    if not cur.accept_word("LIMIT"):
-        return 0, sys.maxsize
-    first = cur.expect_integer()
-    if cur.accept_op(","):
-        return first, cur.expect_integer()
-    return cur.expect_integer() if cur.accept_word("OFFSET") else 0, first
 
 
 def plan_show_replicas(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -9,21 +9,25 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
 from aurora_mysql.catalog.timestamp_default import local_default
+from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.catalog.values.multi_valued import element_type_text, is_multi_valued
 from aurora_mysql.sql.parse.ddl.columns import quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
-from aurora_mysql.sql.statements.show.definition_text import format_stored_expression
-from aurora_mysql.sql.statements.show.table_options import options_text
+from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.udf.numeric import my_fstr
 
 _UNESCAPED = {"n": "\n", "r": "\r", "0": "\0", "\\": "\\"}
-
-
-def expression_text(expression: str) -> str:
-    """Format the expression of a generated column, check, default or key, without the clause's own parentheses."""
-    return format_stored_expression(expression)
+#: MySQL prints the stored options of a table in two orders.
+_IN_CREATE_TABLE = (
+    "MIN_ROWS", "MAX_ROWS", "AVG_ROW_LENGTH", "PACK_KEYS", "STATS_PERSISTENT", "STATS_AUTO_RECALC",
+    "STATS_SAMPLE_PAGES", "CHECKSUM", "DELAY_KEY_WRITE", "ROW_FORMAT", "KEY_BLOCK_SIZE",
+)  # fmt: skip
+_IN_TABLE_STATUS = (
+    "min_rows", "max_rows", "avg_row_length", "row_format", "stats_sample_pages", "stats_auto_recalc",
+    "KEY_BLOCK_SIZE", "stats_persistent", "pack_keys", "checksum", "delay_key_write",
+)  # fmt: skip
 
 
 def key_expression_text(column: Column) -> str:
@@ -129,7 +133,7 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
             text += f" DEFAULT {column.default}"
         else:
             text += f" DEFAULT ({expression_text(column.default)})"
-    elif column.nullable and t.name not in _NO_DEFAULT and column.generated is None and not column.default_dropped:
+    elif column.nullable and t.name not in TEXT_BYTES and column.generated is None and not column.default_dropped:
         text += " DEFAULT NULL"
     if column.on_update:
         text += f" ON UPDATE {column.on_update}"
@@ -140,9 +144,6 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
     if column.comment:
         text += f" COMMENT {quote_string(column.comment)}"
     return text
-
-
-_NO_DEFAULT = {"tinytext", "text", "mediumtext", "longtext", "tinyblob", "blob", "mediumblob", "longblob"}
 
 
 def _default_collation(charset: str) -> str:
@@ -287,3 +288,14 @@ def create_view_text(view: View, definition: str, *, with_columns: bool) -> str:
         f"VIEW {backtick(view.name)}{columns} AS {definition}"
     )
     return text + (f" WITH {view.check_option} CHECK OPTION" if view.check_option != "NONE" else "")
+
+
+def options_text(table: Table) -> str:
+    """Return the options as SHOW CREATE TABLE prints them, each after a space."""
+    return "".join(f" {name}={table.options[name]}" for name in _IN_CREATE_TABLE if name in table.options)
+
+
+def create_options_text(table: Table) -> str:
+    """Return the Create_options column of SHOW TABLE STATUS."""
+    options = [f"{name}={table.options[name.upper()]}" for name in _IN_TABLE_STATUS if name.upper() in table.options]
+    return " ".join(options if table.partitioning is None else [*options, "partitioned"])

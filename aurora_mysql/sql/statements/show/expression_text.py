@@ -1,17 +1,19 @@
-"""Format expressions as MySQL 8.0 prints them in views: ``UCASE(a) = 'X'`` becomes ``(upper(`a`) = 'X')``."""
+"""Format expressions as MySQL 8.0 prints definitions: ``UCASE(a) = 'X'`` becomes ``(upper(`a`) = 'X')``."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Any, Protocol
+from functools import lru_cache, partial
+from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bind.scope import ResolvedNames
-from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.functions.builtins import find_function, is_builtin, printed_name
 from aurora_mysql.sql.parse.ddl.printer import backtick
+from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
+from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.type_rules import types
 
@@ -21,7 +23,7 @@ class Unprintable(Exception):
 
 
 _OPERATORS: dict[type[exp.Expression], str] = {
-    exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.IntDiv: "DIV", exp.Xor: "xor",
+    exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.IntDiv: "DIV",
     exp.EQ: "=", exp.NEQ: "<>", exp.GT: ">", exp.GTE: ">=", exp.LT: "<", exp.LTE: "<=", exp.NullSafeEQ: "<=>",
     exp.BitwiseAnd: "&", exp.BitwiseOr: "|", exp.BitwiseXor: "^", exp.BitwiseLeftShift: "<<",
     exp.BitwiseRightShift: ">>",
@@ -47,44 +49,33 @@ _CAST_TYPES = {
 _ESCAPES = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\n": "\\n", "\r": "\\r", "\x1a": "\\Z"})
 
 
-class Printer(Protocol):
-    """Resolves the column names in an expression and formats its subqueries."""
+class Printer:
+    """Formats the expressions of a table definition. A subclass adds the tables and subqueries of views."""
 
-    names: ResolvedNames
-    #: The character set that precedes each string literal, such as _utf8mb4, or ''.
-    introducer: str
+    #: The character set that precedes each string literal, or ''.
+    introducer = "_utf8mb4"
 
-    def qualified_column(self, column: RelationColumn) -> str: ...
-    def query(self, node: exp.Expression) -> str: ...
-    def order(self, order: exp.Expression) -> str: ...
-    def expr(self, node: Any) -> str: ...
-    def list(self, nodes: Sequence[exp.Expression]) -> str: ...
+    def column(self, node: exp.Column) -> str:
+        if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
+            return f"{printed_name(node.name.lower())}()"
+        return backtick(node.name)
 
-
-def print_expression(p: Printer, node: Any) -> str:
-    """Format a node. Raises :class:`Unprintable` if its type is unsupported."""
-    printer = _PRINTERS.get(type(node))
-    if printer is not None:
-        return printer(p, node)
-    word = _OPERATORS.get(type(node))
-    if word == "xor":
-        return f"({_condition(p, node.this)} xor {_condition(p, node.expression)})"
-    if word is None:
+    def query(self, node: exp.Expression) -> str:
         raise Unprintable
-    return f"({p.expr(node.this)} {word} {p.expr(node.expression)})"
 
+    def order(self, order: exp.Expression) -> str:
+        raise Unprintable
 
-def _escape_string(value: str) -> str:
-    return value.translate(_ESCAPES)
+    def expr(self, node: Any) -> str:
+        """Format a node. Raises :class:`Unprintable` if its type is unsupported."""
+        if printer := _PRINTERS.get(type(node)):
+            return printer(self, node)
+        if word := _OPERATORS.get(type(node)):
+            return f"({self.expr(node.this)} {word} {self.expr(node.expression)})"
+        raise Unprintable
 
-
-def _column(p: Printer, node: exp.Column) -> str:
-    owner = p.names.columns.get(id(node))
-    if owner is not None:
-        return p.qualified_column(owner)
-    if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
-        return f"{printed_name(node.name.lower())}()"
-    return backtick(node.name)
+    def list(self, nodes: Sequence[exp.Expression]) -> str:
+        return ",".join(map(self.expr, nodes))
 
 
 def _literal(p: Printer, node: exp.Literal) -> str:
@@ -93,13 +84,13 @@ def _literal(p: Printer, node: exp.Literal) -> str:
 
 def _quote(p: Printer, text: str) -> str:
     """Format a string with its character set, unless it has escapes: MariaDB could not load a dump with both."""
-    escaped = _escape_string(text)
+    escaped = text.translate(_ESCAPES)
     return f"{p.introducer if escaped == text else ''}'{escaped}'"
 
 
 def _bare(p: Printer, node: exp.Expression) -> str:
     """Format a node, without the character set if it is a string literal."""
-    return f"'{_escape_string(str(node.this))}'" if node.is_string else p.expr(node)
+    return f"'{str(node.this).translate(_ESCAPES)}'" if node.is_string else p.expr(node)
 
 
 def _introduced(p: Printer, node: exp.Introducer) -> str:
@@ -123,11 +114,8 @@ def _unwrap(node: exp.Expression) -> exp.Expression:
     return node
 
 
-def _connector(word: str) -> Callable[[Printer, exp.Expression], str]:
-    def print_node(p: Printer, node: exp.Expression) -> str:
-        return "(" + f" {word} ".join(_condition(p, n) for n in _flatten(node, type(node))) + ")"
-
-    return print_node
+def _connector(p: Printer, node: exp.And | exp.Or) -> str:
+    return "(" + f" {node.key} ".join(_condition(p, n) for n in _flatten(node, type(node))) + ")"
 
 
 def _flatten(node: exp.Expression, kind: type[exp.Expression]) -> Iterator[exp.Expression]:
@@ -137,10 +125,6 @@ def _flatten(node: exp.Expression, kind: type[exp.Expression]) -> Iterator[exp.E
             yield from _flatten(unwrapped, kind)
         else:
             yield side
-
-
-def _not(p: Printer, node: exp.Not) -> str:
-    return _negation(p, node.this)
 
 
 def _negation(p: Printer, node: exp.Expression) -> str:
@@ -200,10 +184,6 @@ def _escape(p: Printer, node: exp.Escape) -> str:
     if not isinstance(node.this, exp.Like):
         raise Unprintable
     return _like(p, node.this, f" escape {p.expr(node.expression)}")
-
-
-def _negative(p: Printer, node: exp.Neg) -> str:
-    return f"-({p.expr(node.this)})"
 
 
 def _cast(p: Printer, node: exp.Cast) -> str:
@@ -303,10 +283,6 @@ def _count(p: Printer, node: exp.Count) -> str:
     return f"count({'0' if isinstance(inner, exp.Star) else p.expr(inner)})"
 
 
-def _distinct(p: Printer, node: exp.Distinct) -> str:
-    return f"distinct {p.list(node.expressions)}"
-
-
 def _group_concat(p: Printer, node: exp.GroupConcat) -> str:
     inner, order = node.this, ""
     if isinstance(inner, exp.Order):
@@ -391,23 +367,24 @@ def _qualified_call(p: Printer, node: exp.Dot) -> str:
 _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Paren: lambda p, n: p.expr(n.this),
     exp.Alias: lambda p, n: p.expr(n.this),
-    exp.Column: _column,
+    exp.Column: lambda p, n: p.column(n),
     exp.Literal: _literal,
     exp.Null: lambda p, n: "NULL",
     exp.Boolean: lambda p, n: "true" if n.this else "false",
     exp.HexString: lambda p, n: f"0x{n.this}" if n.this else "X''",
     exp.BitString: lambda p, n: f"0b{n.this}" if n.this else "b''",
     exp.Introducer: _introduced,
-    exp.And: _connector("and"),
-    exp.Or: _connector("or"),
-    exp.Not: _not,
+    exp.And: _connector,
+    exp.Or: _connector,
+    exp.Not: lambda p, n: _negation(p, n.this),
+    exp.Xor: lambda p, n: f"({_condition(p, n.this)} xor {_condition(p, n.expression)})",
     exp.Is: lambda p, n: f"({p.expr(n.this)} is {_truth(n.expression)})",
     exp.Between: _between,
     exp.In: _in,
     exp.Like: _like,
     exp.Escape: _escape,
     exp.RegexpLike: lambda p, n: f"regexp_like({p.expr(n.this)},{p.expr(n.expression)})",
-    exp.Neg: _negative,
+    exp.Neg: lambda p, n: f"-({p.expr(n.this)})",
     exp.BitwiseNot: lambda p, n: f"~({p.expr(n.this)})",
     exp.Cast: _cast,
     exp.Collate: lambda p, n: f"({p.expr(n.this)} collate {n.expression.name})",
@@ -416,7 +393,7 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Interval: _interval,
     exp.Anonymous: _call,
     exp.Count: _count,
-    exp.Distinct: _distinct,
+    exp.Distinct: lambda p, n: f"distinct {p.list(n.expressions)}",
     exp.GroupConcat: _group_concat,
     exp.Window: _window,
     exp.Substring: _substring,
@@ -434,3 +411,17 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
     exp.Exists: lambda p, n: f"exists({p.query(n.this)})",
     exp.Dot: _qualified_call,
 }
+
+
+@lru_cache(maxsize=1024)
+def expression_text(expression: str) -> str:
+    """Format an expression of a generated column, check, default or key, without the clause's own parentheses.
+
+    Fall back to the stored text if CREATE TABLE would reject the formatted text, because dumps must load.
+    """
+    try:
+        text = Printer().expr(parse_one_mysql(f"SELECT {expression}", []).expressions[0])
+        canonicalize(text, {name: name for name in referenced_columns(expression)}, partial(mysql_error, 3820, ""))
+    except (Unprintable, MySQLError):
+        return parenthesize(expression)
+    return text

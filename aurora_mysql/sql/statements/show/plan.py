@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Sequence
-from typing import Any
 
-from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.show.filters import WhereFilter, like_matcher
-from aurora_mysql.sql.statements.show.system_table_builders import text
-
-Row = tuple[Any, ...]
-Rows = Callable[[SessionContext, InstanceServices], Sequence[Row]]
+from aurora_mysql.sql.statements.show.system_table_builders import Heading, text
 
 
 class ShowPlan:
@@ -30,12 +26,7 @@ class ShowPlan:
     needs_transaction = False
 
     def __init__(
-        self,
-        services: InstanceServices,
-        columns: Sequence[str | tuple[str, ColumnType]],
-        rows: Rows,
-        *,
-        cacheable: bool = False,
+        self, services: InstanceServices, columns: Sequence[Heading], rows: Rows, *, cacheable: bool = False
     ) -> None:
         self.cacheable = cacheable
         self.services, self._rows = services, rows
@@ -72,3 +63,13 @@ def parse_filter(cur: TokenCursor, plan: ShowPlan, column: int = 0, *, is_binary
         plan.parse_where(cur, column if is_binary else None)
     cur.expect_end()
     return plan
+
+
+def parse_limit(cur: TokenCursor) -> tuple[int, int]:
+    """Return the offset and the row count of an optional LIMIT clause."""
+    if not cur.accept_word("LIMIT"):
+        return 0, sys.maxsize
+    first = cur.expect_integer()
+    if cur.accept_op(","):
+        return first, cur.expect_integer()
+    return cur.expect_integer() if cur.accept_word("OFFSET") else 0, first

@@ -1,35 +1,44 @@
-"""SHOW statements and information_schema tables for procedures, functions and triggers."""
+"""SHOW statements and information_schema tables for procedures, functions, triggers and events."""
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Iterator
 from typing import Any
 
-from aurora_mysql.catalog.model import ColumnType, Routine, Trigger
+from aurora_mysql.catalog.model import ColumnType, Creation, Event, Routine, Trigger
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type, quote_string
-from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
+from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account, type_text
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.routines.parser import parse_parameters
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES, find_rds_procedure
-from aurora_mysql.sql.statements.show.events import plan_show_create_event
-from aurora_mysql.sql.statements.show.plan import ShowPlan
-from aurora_mysql.sql.statements.show.program_attributes import account_text, charset_columns, utc_datetime
-from aurora_mysql.sql.statements.show.system_table_builders import datetime_type, longtext, text
+from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
+from aurora_mysql.sql.statements.show.system_table_builders import (
+    Heading,
+    datetime_type,
+    integer,
+    longtext,
+    text,
+    utc_datetime,
+)
+from aurora_mysql.sql.udf.temporal import zone
 
-Row = tuple[Any, ...]
+_CHARSET_HEADINGS = ("character_set_client", "collation_connection", "Database Collation")
+_EVENT_STATUS = {"ENABLED": "ENABLE", "DISABLED": "DISABLE", "SLAVESIDE_DISABLED": "DISABLE ON SLAVE"}
 
 
 def create_routine_text(routine: Routine) -> str:
     """Return the statement that SHOW CREATE PROCEDURE or FUNCTION prints."""
     lines = (
-        f"CREATE DEFINER={account_text(routine.creation.definer)} {routine.kind} {backtick(routine.name)}"
+        f"CREATE DEFINER={_account_text(routine.creation.definer)} {routine.kind} {backtick(routine.name)}"
         f"({routine.parameters})"
     )
     if routine.returns:
@@ -49,20 +58,20 @@ def create_routine_text(routine: Routine) -> str:
 def create_trigger_text(trigger: Trigger) -> str:
     """Return the statement that SHOW CREATE TRIGGER prints."""
     return (
-        f"CREATE DEFINER={account_text(trigger.creation.definer)} TRIGGER {backtick(trigger.name)} {trigger.timing} "
+        f"CREATE DEFINER={_account_text(trigger.creation.definer)} TRIGGER {backtick(trigger.name)} {trigger.timing} "
         f"{trigger.event} ON {backtick(trigger.table)} FOR EACH ROW {trigger.body}"
     )
 
 
 def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW CREATE PROCEDURE, FUNCTION, TRIGGER or EVENT, with the cursor at the name. Raises 1305, 1360, 1539."""
-    if kind == "EVENT":
-        return plan_show_create_event(cur, plan_ctx)
     database, name = cur.expect_name()
     cur.expect_end()
     database = database or plan_ctx.database
     if not database:
         raise mysql_error(1046)
+    if kind == "EVENT":
+        return _plan_show_create_event(database, name, plan_ctx)
     if kind == "TRIGGER":
         trigger = plan_ctx.catalog.triggers.get((database, name))
         if trigger is None:
@@ -72,11 +81,11 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
         created = utc_datetime(trigger.creation.created_us)
         row: Row = (
             trigger.name, trigger.creation.sql_mode, create_trigger_text(trigger),
-            *charset_columns(trigger.creation), created,
+            *_charset_columns(trigger.creation), created,
         )  # fmt: skip
-        columns: list[str | tuple[str, ColumnType]] = [
-            "Trigger", "sql_mode", ("SQL Original Statement", longtext()), "character_set_client",
-            "collation_connection", "Database Collation", ("Created", datetime_type(2)),
+        columns: list[Heading] = [
+            "Trigger", "sql_mode", ("SQL Original Statement", longtext()), *_CHARSET_HEADINGS,
+            ("Created", datetime_type(2)),
         ]  # fmt: skip
         return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
     routine = plan_ctx.catalog.routine(database, kind, name) or find_rds_procedure(database, kind, name)
@@ -84,11 +93,8 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
     if routine is None or not visibility.can_see_routine(routine):
         raise mysql_error(1305, kind, name)
     definition = create_routine_text(routine) if visibility.can_see_routine_body(routine) else None
-    row = (routine.name, routine.creation.sql_mode, definition, *charset_columns(routine.creation))
-    columns = [
-        kind.capitalize(), "sql_mode", (f"Create {kind.capitalize()}", longtext()), "character_set_client",
-        "collation_connection", "Database Collation",
-    ]  # fmt: skip
+    row = (routine.name, routine.creation.sql_mode, definition, *_charset_columns(routine.creation))
+    columns = [kind.capitalize(), "sql_mode", (f"Create {kind.capitalize()}", longtext()), *_CHARSET_HEADINGS]
     return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
 
 
@@ -110,22 +116,27 @@ def _visible_triggers(ctx: SessionContext, services: InstanceServices) -> Iterat
             yield from catalog.triggers_of[key]
 
 
+ROUTINE_COLUMNS: list[Heading] = [
+    "Db", "Name", "Type", ("Definer", text(288)), ("Modified", datetime_type()), ("Created", datetime_type()),
+    "Security_type", ("Comment", longtext()), *_CHARSET_HEADINGS,
+]  # fmt: skip
+
+
 def routine_status(kind: str, ctx: SessionContext, services: InstanceServices) -> list[Row]:
     """Return the rows of SHOW PROCEDURE STATUS or SHOW FUNCTION STATUS."""
     return [
         (
             r.database, r.name, r.kind, r.creation.definer, utc_datetime(r.creation.changed_us),
-            utc_datetime(r.creation.created_us), r.security, r.comment, *charset_columns(r.creation),
+            utc_datetime(r.creation.created_us), r.security, r.comment, *_charset_columns(r.creation),
         )
         for r, _ in _visible_routines(ctx, services)
         if r.kind == kind
     ]  # fmt: skip
 
 
-TRIGGER_COLUMNS: list[str | tuple[str, ColumnType]] = [
+TRIGGER_COLUMNS: list[Heading] = [
     "Trigger", "Event", "Table", ("Statement", longtext()), "Timing", ("Created", datetime_type(2)),
-    ("sql_mode", text(512)), ("Definer", text(288)), "character_set_client", "collation_connection",
-    "Database Collation",
+    ("sql_mode", text(512)), ("Definer", text(288)), *_CHARSET_HEADINGS,
 ]  # fmt: skip
 
 
@@ -134,7 +145,7 @@ def trigger_rows(database: str, ctx: SessionContext, services: InstanceServices)
     return [
         (
             t.name, t.event, t.table, t.body, t.timing, utc_datetime(t.creation.created_us), t.creation.sql_mode,
-            t.creation.definer, *charset_columns(t.creation),
+            t.creation.definer, *_charset_columns(t.creation),
         )
         for t in _visible_triggers(ctx, services)
         if t.database == database
@@ -178,7 +189,7 @@ def routine_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
             (
                 r.name, "def", r.database, r.name, r.kind, *_type_columns(returns), "SQL", body, None, "SQL", "SQL",
                 "YES" if r.deterministic else "NO", r.access, None, r.security, utc_datetime(c.created_us),
-                utc_datetime(c.changed_us), c.sql_mode, r.comment, c.definer, *charset_columns(c),
+                utc_datetime(c.changed_us), c.sql_mode, r.comment, c.definer, *_charset_columns(c),
             )
         )  # fmt: skip
     return rows
@@ -197,8 +208,7 @@ def parameter_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]
             continue  # Created under a sql_mode with quoting rules that this parser call does not apply.
         entries += [(n, p.mode, p.name, p.type) for n, p in enumerate(parameters, start=1)]
         for position, mode, name, column_type in entries:
-            data_type, *rest, dtd = _type_columns(column_type)
-            rows.append(("def", r.database, r.name, position, mode, name, data_type, *rest, dtd, r.kind))
+            rows.append(("def", r.database, r.name, position, mode, name, *_type_columns(column_type), r.kind))
     return rows
 
 
@@ -208,7 +218,110 @@ def information_trigger_rows(ctx: SessionContext, services: InstanceServices) ->
         (
             "def", t.database, t.name, t.event, "def", t.database, t.table, t.position, None, t.body, "ROW", t.timing,
             None, None, "OLD", "NEW", utc_datetime(t.creation.created_us), t.creation.sql_mode, t.creation.definer,
-            *charset_columns(t.creation),
+            *_charset_columns(t.creation),
         )
         for t in _visible_triggers(ctx, services)
     ]  # fmt: skip
+
+
+def _event_datetime(us: int, event: Event) -> dt.datetime | None:
+    """Convert a schedule timestamp to a datetime in the event's time zone. Return None for 0 (unset)."""
+    if not us:
+        return None
+    return dt.datetime.fromtimestamp(us // 1_000_000, zone(event.time_zone) or dt.UTC).replace(tzinfo=None)
+
+
+def _interval(event: Event) -> str | None:
+    if not event.interval_unit:
+        return None
+    return f"'{event.interval_value}'" if "_" in event.interval_unit else event.interval_value
+
+
+def create_event_text(event: Event) -> str:
+    """Return the statement that SHOW CREATE EVENT prints."""
+    if event.interval_unit:
+        schedule = f"EVERY {_interval(event)} {event.interval_unit} STARTS '{_event_datetime(event.starts_us, event)}'"
+        if event.ends_us:
+            schedule += f" ENDS '{_event_datetime(event.ends_us, event)}'"
+    else:
+        schedule = f"AT '{_event_datetime(event.at_us, event)}'"
+    comment = f" COMMENT {quote_string(event.comment)}" if event.comment else ""
+    return (
+        f"CREATE DEFINER={_account_text(event.creation.definer)} EVENT {backtick(event.name)} ON SCHEDULE {schedule} "
+        f"ON COMPLETION {'' if event.preserve else 'NOT '}PRESERVE {_EVENT_STATUS[event.status]}{comment} "
+        f"DO {event.body}"
+    )
+
+
+def _plan_show_create_event(database: str, name: str, plan_ctx: PlanContext) -> Plan:
+    if not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_events(database):
+        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, database)
+    event = plan_ctx.catalog.events.get((database, name))
+    if event is None:
+        raise mysql_error(1539, name)
+    columns: list[Heading] = ["Event", "sql_mode", "time_zone", ("Create Event", longtext()), *_CHARSET_HEADINGS]
+    creation = event.creation
+    row = (event.name, creation.sql_mode, event.time_zone, create_event_text(event), *_charset_columns(creation))
+    return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [row])
+
+
+def plan_show_events(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    """Plan SHOW EVENTS, with the cursor after those keywords. Raises 1046, 1044."""
+    database = (cur.expect_ident() if cur.accept_any("FROM", "IN") else "") or plan_ctx.database
+    if not database:
+        raise mysql_error(1046)
+    plan_ctx.require("EVENT", database)
+    columns: list[Heading] = [
+        "Db", "Name", "Definer", "Time zone", "Type", ("Execute at", datetime_type()), "Interval value",
+        "Interval field", ("Starts", datetime_type()), ("Ends", datetime_type()), "Status", ("Originator", integer()),
+        *_CHARSET_HEADINGS,
+    ]  # fmt: skip
+
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        return [
+            (
+                e.database, e.name, e.creation.definer, e.time_zone, "RECURRING" if e.interval_unit else "ONE TIME",
+                _event_datetime(e.at_us, e), _interval(e), e.interval_unit or None, _event_datetime(e.starts_us, e),
+                _event_datetime(e.ends_us, e), e.status, 1, *_charset_columns(e.creation),
+            )
+            for e in _visible_events(ctx, services)
+            if e.database == database
+        ]  # fmt: skip
+
+    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows), 1)
+
+
+def _visible_events(ctx: SessionContext, services: InstanceServices) -> Iterator[Event]:
+    catalog = services.engine.catalog
+    visibility = Visibility(catalog, ctx)
+    for key in sorted(catalog.events):
+        if visibility.can_see_events(key[0]):
+            yield catalog.events[key]
+
+
+def event_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    """Return the rows of information_schema.EVENTS. LAST_EXECUTED covers only runs on this instance."""
+    rows = []
+    for e in _visible_events(ctx, services):
+        executed_us = services.event_runs.get((e.database, e.name), 0)
+        c = e.creation
+        rows.append(
+            (
+                "def", e.database, e.name, c.definer, e.time_zone, "SQL", e.body,
+                "RECURRING" if e.interval_unit else "ONE TIME", _event_datetime(e.at_us, e), _interval(e),
+                e.interval_unit or None, c.sql_mode, _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
+                e.status, "PRESERVE" if e.preserve else "NOT PRESERVE", utc_datetime(c.created_us),
+                utc_datetime(c.changed_us),
+                _event_datetime(executed_us, e), e.comment, 1, *_charset_columns(c),
+            )
+        )  # fmt: skip
+    return rows
+
+
+def _account_text(definer: str) -> str:
+    user, _, host = definer.rpartition("@")
+    return quote_account(user, host)
+
+
+def _charset_columns(creation: Creation) -> tuple[str, str, str]:
+    return creation.charset, creation.collation, creation.database_collation

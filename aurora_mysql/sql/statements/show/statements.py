@@ -3,39 +3,46 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from functools import partial
 
-from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
+from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, expand_roles, granted_roles, mandatory_roles
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.accounts import parse_account, parse_account_list
 from aurora_mysql.sql.statements.admin.grants import grants_text
 from aurora_mysql.sql.statements.show import programs, tables
-from aurora_mysql.sql.statements.show.events import plan_show_events
 from aurora_mysql.sql.statements.show.filters import like_matcher
-from aurora_mysql.sql.statements.show.information_schema.instance import ENGINES, list_plugins, process_rows
+from aurora_mysql.sql.statements.show.information_schema.instance import (
+    collation_rows,
+    engine_rows,
+    list_plugins,
+    process_rows,
+)
 from aurora_mysql.sql.statements.show.information_schema.objects import database_names
 from aurora_mysql.sql.statements.show.information_schema.status import status_rows
 from aurora_mysql.sql.statements.show.information_schema.system import variable_rows
 from aurora_mysql.sql.statements.show.innodb_status import innodb_status
-from aurora_mysql.sql.statements.show.plan import Row, ShowPlan, parse_filter
+from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter, parse_limit
 from aurora_mysql.sql.statements.show.privileges import PRIVILEGES
 from aurora_mysql.sql.statements.show.system_table_builders import (
+    Heading,
     bigint,
-    datetime_type,
     integer,
     longtext,
     no_rows,
     text,
 )
 
+_Planner = Callable[[TokenCursor, PlanContext], Plan]
 _BIG = bigint(False)
+_NAME_AND_VALUE = ("Variable_name", ("Value", text(1024)))
 #: The keywords that may follow GLOBAL or SESSION, and those that may follow FULL or EXTENDED.
 _AFTER_SCOPE = ("VARIABLES", "STATUS")
 _AFTER_FULL = ("TABLES", "COLUMNS", "FIELDS", "INDEX", "INDEXES", "KEYS", "PROCESSLIST", "TRIGGERS")
@@ -47,36 +54,20 @@ def plan_show(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     extended = cur.accept_word("EXTENDED")
     full = full or cur.accept_word("FULL")
     scoped = None if full or extended else cur.accept_any("GLOBAL", "SESSION", "LOCAL")
-    scope = "GLOBAL" if scoped == "GLOBAL" else "SESSION"
     if (full or extended or scoped) and not cur.peek_any(*(_AFTER_SCOPE if scoped else _AFTER_FULL)):
         raise cur.syntax_error()
-    if cur.accept_word("CREATE"):
-        return tables.plan_show_create(cur, plan_ctx)
-    if cur.accept_word("COUNT"):
-        cur.skip_parentheses()
-        kind = cur.accept_any("WARNINGS", "ERRORS")
-        if kind is None:
-            raise cur.syntax_error()
-        cur.expect_end()
-        name = "@@session.warning_count" if kind == "WARNINGS" else "@@session.error_count"
-        return ShowPlan(
-            plan_ctx.services, [(name, bigint())], lambda ctx, s: [(len(_diagnostics(ctx, kind)),)], cacheable=True
-        )
-    start = cur.position
-    for words, planner in _PLANNERS.items():
-        if cur.accept_word(*words):
-            return planner(cur, plan_ctx, scope)
-    cur.position = start
-    if cur.accept_any("TABLES"):
+    if word := cur.accept_any(*_AFTER_SCOPE):
+        rows = (variable_rows if word == "VARIABLES" else status_rows)("GLOBAL" if scoped == "GLOBAL" else "SESSION")
+        return parse_filter(cur, ShowPlan(plan_ctx.services, _NAME_AND_VALUE, rows))
+    if cur.accept_word("TABLES"):
         return tables.plan_show_tables(cur, plan_ctx, full=full)
-    if cur.accept_word("TABLE", "STATUS"):
-        return tables.plan_table_status(cur, plan_ctx)
     if cur.accept_any("COLUMNS", "FIELDS"):
         return tables.plan_columns(cur, plan_ctx, full=full)
-    if cur.accept_any("INDEX", "INDEXES", "KEYS"):
-        return tables.plan_index(cur, plan_ctx)
     if cur.accept_word("PROCESSLIST"):
         return _processlist(cur, plan_ctx, full)
+    for words, planner in _BY_WORDS.items():
+        if cur.accept_word(*words):
+            return planner(cur, plan_ctx)
     raise cur.syntax_error()
 
 
@@ -90,8 +81,7 @@ def plan_describe(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan = tables.columns_plan(plan_ctx, name, full=False)
     if pattern is not None:
-        matches = like_matcher(pattern)
-        plan.set_like(0, matches)
+        plan.set_like(0, like_matcher(pattern))
     return plan
 
 
@@ -99,58 +89,31 @@ def _diagnostics(ctx: SessionContext, kind: str) -> list[Row]:
     return [(w.level, w.errno, w.message) for w in ctx.warnings if kind == "WARNINGS" or w.level == "Error"]
 
 
-def _shown_diagnostics(ctx: SessionContext, kind: str) -> list[Row]:
-    return _diagnostics(ctx, kind)[: ctx.get_variable("max_error_count")]
+def _count(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    cur.skip_parentheses()
+    kind = cur.expect_any("WARNINGS", "ERRORS")
+    cur.expect_end()
+    columns = [("@@session.warning_count" if kind == "WARNINGS" else "@@session.error_count", bigint())]
+    return ShowPlan(plan_ctx.services, columns, lambda ctx, s: [(len(_diagnostics(ctx, kind)),)], cacheable=True)
 
 
-def _warnings(kind: str) -> Callable[[TokenCursor, PlanContext, str], Plan]:
-    def make(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-        offset, count = 0, 1 << 62
-        if cur.accept_word("LIMIT"):
-            count = cur.expect_integer()
-            if cur.accept_op(","):
-                offset, count = count, cur.expect_integer()
-            elif cur.accept_word("OFFSET"):
-                offset = cur.expect_integer()
-        cur.expect_end()
-        columns: list[str | tuple[str, ColumnType]] = [
-            "Level",
-            ("Code", ColumnType("int", unsigned=True)),
-            ("Message", text(512)),
-        ]
-        return ShowPlan(
-            plan_ctx.services,
-            columns,
-            lambda ctx, s: _shown_diagnostics(ctx, kind)[offset : offset + count],
-            cacheable=True,
-        )
+def _warnings(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    offset, count = parse_limit(cur)
+    cur.expect_end()
 
-    return make
+    def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+        return _diagnostics(ctx, kind)[: ctx.get_variable("max_error_count")][offset : offset + count]
+
+    columns = ("Level", ("Code", ColumnType("int", unsigned=True)), ("Message", text(512)))
+    return ShowPlan(plan_ctx.services, columns, rows, cacheable=True)
 
 
-def _databases(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _databases(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if plan_ctx.services.variables.get("skip_show_database", plan_ctx.ctx):
         plan_ctx.require("SHOW DATABASES")
-    column_name = "Database"
-    token = cur.peek()
-    following = cur.peek(1)
-    if token is not None and token.upper == "LIKE" and following is not None:
-        column_name = f"Database ({following.value})"
-    return parse_filter(
-        cur,
-        ShowPlan(plan_ctx.services, [column_name], lambda ctx, s: [(n,) for n in database_names(ctx, s)]),
-        is_binary=True,
-    )
-
-
-def _variables(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    return parse_filter(
-        cur, ShowPlan(plan_ctx.services, ["Variable_name", ("Value", text(1024))], variable_rows(scope))
-    )
-
-
-def _status(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    return parse_filter(cur, ShowPlan(plan_ctx.services, ["Variable_name", ("Value", text(1024))], status_rows(scope)))
+    columns = [tables.append_pattern("Database", cur)]
+    plan = ShowPlan(plan_ctx.services, columns, lambda ctx, s: [(name,) for name in database_names(ctx, s)])
+    return parse_filter(cur, plan, is_binary=True)
 
 
 def _processlist(cur: TokenCursor, plan_ctx: PlanContext, full: bool) -> Plan:
@@ -159,19 +122,17 @@ def _processlist(cur: TokenCursor, plan_ctx: PlanContext, full: bool) -> Plan:
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         return [(*r[:-1], r[-1] if full or r[-1] is None else r[-1][:100]) for r in process_rows(ctx, services)]
 
-    columns: list[str | tuple[str, ColumnType]] = [
+    columns: list[Heading] = [
         ("Id", bigint()), "User", "Host", "db", "Command", ("Time", integer()), "State", ("Info", longtext()),
     ]  # fmt: skip
     return ShowPlan(plan_ctx.services, columns, rows)
 
 
-def _static_planner(
-    columns: Sequence[Any], rows: Callable[[], Sequence[Row]] | None = None, *, privilege: str = ""
-) -> Callable[..., Plan]:
-    def make(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _static_planner(columns: Sequence[Heading], rows: Rows = no_rows, *, privilege: str = "") -> _Planner:
+    def make(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if privilege:
             plan_ctx.require(privilege)
-        plan = ShowPlan(plan_ctx.services, columns, no_rows if rows is None else (lambda ctx, s: rows()))
+        plan = ShowPlan(plan_ctx.services, columns, rows)
         while cur.accept_any("FROM", "IN", "FOR", "LIMIT", "OFFSET"):
             cur.accept_any("QUERY", "CHANNEL")
             cur.next()
@@ -182,22 +143,20 @@ def _static_planner(
     return make
 
 
-def _grants(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _grants(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan SHOW GRANTS [FOR account [USING role, ...]].
 
     Only the form without FOR lists the mandatory roles, so a dump of accounts doesn't turn them into ordinary grants.
     That form and FOR CURRENT_USER include the privileges of the active roles.
     """
-    current = plan_ctx.ctx.user.user, plan_ctx.ctx.user.host
-    grantee, using = current, None
+    grantee, using = (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host), None
     has_for = cur.accept_word("FOR")
     is_session = not has_for or cur.peek_word("CURRENT_USER")
     if has_for:
         grantee = parse_account(cur, plan_ctx)
         using = parse_account_list(cur, plan_ctx) if cur.accept_word("USING") else None
     cur.expect_end()
-    if grantee != current and not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_accounts():
-        raise mysql_error(1044, *current, "mysql")
+    tables.check_can_see_account(plan_ctx, grantee)
     if grantee not in plan_ctx.catalog.users:
         raise mysql_error(1141, *grantee)
 
@@ -215,7 +174,7 @@ def _grants(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
     return ShowPlan(plan_ctx.services, [(f"Grants for {grantee[0]}@{grantee[1]}", text(1024))], rows)
 
 
-def _innodb_status(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _innodb_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
     plan_ctx.require("PROCESS")
 
@@ -225,12 +184,7 @@ def _innodb_status(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
     return ShowPlan(plan_ctx.services, ["Type", ("Name", text(512)), ("Status", longtext())], rows)
 
 
-def _plugins(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    rows = [(name, "ACTIVE", kind, None, "GPL") for name, kind in list_plugins(plan_ctx.services)]
-    return _static_planner(["Name", "Status", "Type", "Library", "License"], lambda: rows)(cur, plan_ctx, scope)
-
-
-def _volume_status(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _volume_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     cur.expect_end()
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -245,10 +199,10 @@ def _volume_status(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
             result.append((f"Volume_{name}", str(value)))
         return result
 
-    return ShowPlan(plan_ctx.services, ["Variable_name", ("Value", text(1024))], rows)
+    return ShowPlan(plan_ctx.services, _NAME_AND_VALUE, rows)
 
 
-def _open_tables(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _open_tables(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     database = tables.parse_from_clause(cur) or plan_ctx.database
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -265,90 +219,70 @@ def _open_tables(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
     )
 
 
-def _unsupported_planner(feature: str) -> Callable[..., Plan]:
-    def make(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-        raise unsupported(feature)
+def _profile(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    if cur.peek_any("ALL", "BLOCK", "CONTEXT", "CPU", "IPC", "MEMORY", "PAGE", "SOURCE", "SWAPS"):
+        raise unsupported("SHOW PROFILE of a type")
+    return _static_planner(["Status", ("Duration", ColumnType("decimal", 9, 6))])(cur, plan_ctx)
 
-    return make
 
-
-def _no_code(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
+def _no_code(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     raise mysql_error(1289, "SHOW PROCEDURE|FUNCTION CODE", "--with-debug")
 
 
-_ROUTINE_STATUS: list[str | tuple[str, ColumnType]] = [
-    "Db", "Name", "Type", ("Definer", text(288)), ("Modified", datetime_type()), ("Created", datetime_type()),
-    "Security_type", ("Comment", longtext()), "character_set_client", "collation_connection", "Database Collation",
-]  # fmt: skip
+def _routine_status(kind: str, cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    plan = ShowPlan(plan_ctx.services, programs.ROUTINE_COLUMNS, partial(programs.routine_status, kind))
+    return parse_filter(cur, plan, 1)
 
 
-def _routine_status(kind: str) -> Callable[[TokenCursor, PlanContext, str], Plan]:
-    def make(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-        plan = ShowPlan(plan_ctx.services, _ROUTINE_STATUS, lambda ctx, s: programs.routine_status(kind, ctx, s))
-        return parse_filter(cur, plan, 1)
-
-    return make
-
-
-def _triggers(cur: TokenCursor, plan_ctx: PlanContext, scope: str) -> Plan:
-    database = tables.resolve_database(
-        plan_ctx, tables.parse_from_clause(cur), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_list_tables
-    )
+def _triggers(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
+    database = tables.parse_listed_database(cur, plan_ctx)
     rows = ShowPlan(plan_ctx.services, programs.TRIGGER_COLUMNS, lambda ctx, s: programs.trigger_rows(database, ctx, s))
     # LIKE applies to the table name.
     return parse_filter(cur, rows, 2, is_binary=True)
 
 
-_LOG_EVENTS = ["Log_name", ("Pos", _BIG), "Event_type", ("Server_id", _BIG), ("End_log_pos", _BIG), "Info"]
+_LOG_EVENTS = ("Log_name", ("Pos", _BIG), "Event_type", ("Server_id", _BIG), ("End_log_pos", _BIG), "Info")
 
 
-_PLANNERS: dict[tuple[str, ...], Callable[[TokenCursor, PlanContext, str], Plan]] = {
-    ("DATABASES",): _databases,
-    ("SCHEMAS",): _databases,
-    ("VARIABLES",): _variables,
-    ("STATUS",): _status,
-    ("WARNINGS",): _warnings("WARNINGS"),
-    ("ERRORS",): _warnings("ERRORS"),
-    ("GRANTS",): _grants,
-    ("STORAGE", "ENGINES"): _static_planner(
-        ["Engine", "Support", "Comment", "Transactions", "XA", "Savepoints"], lambda: ENGINES
+#: The planners by the words after SHOW, with commas between alternatives.
+_PLANNERS: dict[str, _Planner] = {
+    "CREATE": tables.plan_show_create,
+    "COUNT": _count,
+    "WARNINGS": partial(_warnings, "WARNINGS"),
+    "ERRORS": partial(_warnings, "ERRORS"),
+    "DATABASES, SCHEMAS": _databases,
+    "TABLE STATUS": tables.plan_table_status,
+    "INDEX, INDEXES, KEYS": tables.plan_index,
+    "OPEN TABLES": _open_tables,
+    "GRANTS": _grants,
+    "TRIGGERS": _triggers,
+    "EVENTS": programs.plan_show_events,
+    "PROCEDURE CODE, FUNCTION CODE": _no_code,
+    "PROCEDURE STATUS": partial(_routine_status, "PROCEDURE"),
+    "FUNCTION STATUS": partial(_routine_status, "FUNCTION"),
+    "VOLUME STATUS": _volume_status,
+    "ENGINE INNODB STATUS": _innodb_status,
+    "ENGINE INNODB MUTEX, ENGINE PERFORMANCE_SCHEMA STATUS": _static_planner(
+        ["Type", "Name", "Status"], privilege="PROCESS"
     ),
-    ("ENGINES",): _static_planner(["Engine", "Support", "Comment", "Transactions", "XA", "Savepoints"],
-     lambda: ENGINES),
-    ("ENGINE", "INNODB", "STATUS"): _innodb_status,
-    ("VOLUME", "STATUS"): _volume_status,
-    ("OPEN", "TABLES"): _open_tables,
-    ("PRIVILEGES",): _static_planner(["Privilege", "Context", "Comment"], lambda: PRIVILEGES),
-    ("PLUGINS",): _plugins,
-    ("RELAYLOG", "EVENTS"): _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
-    **{
-        ("PROFILE", word): _unsupported_planner("SHOW PROFILE of a type")
-        for word in ("ALL", "BLOCK", "CONTEXT", "CPU", "IPC", "MEMORY", "PAGE", "SOURCE", "SWAPS")
-    },
-    ("PROFILE",): _static_planner(["Status", ("Duration", ColumnType("decimal", 9, 6))]),
-    ("ENGINE", "INNODB", "MUTEX"): _static_planner(["Type", "Name", "Status"], privilege="PROCESS"),
-    ("ENGINE", "PERFORMANCE_SCHEMA", "STATUS"): _static_planner(["Type", "Name", "Status"], privilege="PROCESS"),
-    ("TRIGGERS",): _triggers,
-    ("EVENTS",): plan_show_events,
-    ("PROCEDURE", "CODE"): _no_code,
-    ("FUNCTION", "CODE"): _no_code,
-    ("PROCEDURE", "STATUS"): _routine_status("PROCEDURE"),
-    ("FUNCTION", "STATUS"): _routine_status("FUNCTION"),
-    ("PROFILES",): _static_planner([("Query_ID", _BIG), ("Duration", ColumnType("double")), "Query"]),
-    ("CHARACTER", "SET"): _static_planner(
+    "ENGINES, STORAGE ENGINES": _static_planner(
+        ["Engine", "Support", "Comment", "Transactions", "XA", "Savepoints"], engine_rows
+    ),
+    "PRIVILEGES": _static_planner(["Privilege", "Context", "Comment"], lambda ctx, s: list(PRIVILEGES)),
+    "PLUGINS": _static_planner(
+        ["Name", "Status", "Type", "Library", "License"],
+        lambda ctx, s: [(name, "ACTIVE", kind, None, "GPL") for name, kind in list_plugins(s)],
+    ),
+    "RELAYLOG EVENTS": _static_planner(_LOG_EVENTS, privilege="REPLICATION SLAVE"),
+    "PROFILE": _profile,
+    "PROFILES": _static_planner([("Query_ID", _BIG), ("Duration", ColumnType("double")), "Query"]),
+    "CHARACTER SET, CHARSET": _static_planner(
         ["Charset", "Description", "Default collation", ("Maxlen", bigint())],
-        lambda: [(c.name, c.description, c.default_collation, c.max_bytes) for c in CHARSETS.values()],
+        lambda ctx, s: [(c.name, c.description, c.default_collation, c.max_bytes) for c in CHARSETS.values()],
     ),
-    ("CHARSET",): _static_planner(
-        ["Charset", "Description", "Default collation", ("Maxlen", bigint())],
-        lambda: [(c.name, c.description, c.default_collation, c.max_bytes) for c in CHARSETS.values()],
-    ),
-    ("COLLATION",): _static_planner(
+    "COLLATION": _static_planner(
         ["Collation", "Charset", ("Id", bigint()), "Default", "Compiled", ("Sortlen", bigint()), "Pad_attribute"],
-        lambda: [
-            (c.name, c.charset, c.id, "Yes" if CHARSETS[c.charset].default_collation == c.name else "", "Yes",
-             c.sortlen, c.pad)
-            for c in COLLATIONS.values()
-        ],
+        collation_rows,
     ),
-}  # fmt: skip
+}
+_BY_WORDS = {tuple(start.split()): planner for starts, planner in _PLANNERS.items() for start in starts.split(", ")}

@@ -1,13 +1,17 @@
-"""Helpers that define the columns of system tables and SHOW results."""
+"""Helpers that define the columns and values of system tables and SHOW results."""
 
 from __future__ import annotations
 
+import datetime as dt
 from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.access.visibility import check_can_see_sessions
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
+
+#: A column is a name with its type, or only the name of a string column.
+Heading = str | tuple[str, ColumnType]
 
 
 def text(length: int = 64) -> ColumnType:
@@ -34,7 +38,7 @@ def datetime_type(scale: int = 0) -> ColumnType:
     return ColumnType("datetime", scale=scale)
 
 
-def columns_of(*columns: str | tuple[str, ColumnType]) -> list[tuple[str, ColumnType]]:
+def columns_of(*columns: Heading) -> list[tuple[str, ColumnType]]:
     """Return column definitions. A bare name is a VARCHAR(64)."""
     return [(c, text()) if isinstance(c, str) else c for c in columns]
 
@@ -43,7 +47,7 @@ def no_rows(ctx: SessionContext, services: InstanceServices) -> list[tuple[Any, 
     return []
 
 
-def empty(*columns: str | tuple[str, ColumnType]) -> SystemTable:
+def empty(*columns: Heading) -> SystemTable:
     return SystemTable(columns_of(*columns), no_rows)
 
 
@@ -55,3 +59,7 @@ def require_process_privilege(relation: SystemTable) -> SystemTable:
         return relation.rows(ctx, services)
 
     return SystemTable(relation.columns, rows)
+
+
+def utc_datetime(us: int) -> dt.datetime:
+    return dt.datetime.fromtimestamp(us // 1_000_000, dt.UTC).replace(tzinfo=None)

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import Column, ColumnType, Table, View
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
@@ -15,6 +18,7 @@ from aurora_mysql.sql.parse.bare_calls import strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.statements.admin.accounts import parse_account
 from aurora_mysql.sql.statements.show.accounts import format_account_options
 from aurora_mysql.sql.statements.show.create_statements import (
     column_key,
@@ -26,17 +30,20 @@ from aurora_mysql.sql.statements.show.create_statements import (
 from aurora_mysql.sql.statements.show.information_schema.objects import (
     ALL_PRIVILEGES,
     SYSTEM_DATABASES,
+    build_table_status,
     statistics_rows,
-    visible_columns,
 )
-from aurora_mysql.sql.statements.show.plan import Row, ShowPlan, parse_filter
-from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
+from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
 from aurora_mysql.sql.statements.show.programs import plan_show_create_program
-from aurora_mysql.sql.statements.show.system_table_builders import bigint, datetime_type, longtext, text
-from aurora_mysql.sql.statements.show.table_options import create_options_text
+from aurora_mysql.sql.statements.show.system_table_builders import (
+    Heading,
+    bigint,
+    datetime_type,
+    longtext,
+    text,
+)
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes
-from aurora_mysql.sql.statements.show.view_columns import view_columns
-from aurora_mysql.sql.statements.show.view_text import view_text
+from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 
 
 def parse_from_clause(cur: TokenCursor) -> str:
@@ -44,16 +51,16 @@ def parse_from_clause(cur: TokenCursor) -> str:
     return cur.expect_ident() if cur.accept_any("FROM", "IN") else ""
 
 
-def parse_account_name(cur: TokenCursor) -> tuple[str, str]:
-    """Parse ``user[@host]``."""
-    user = cur.accept_string() or cur.expect_ident()
-    token = cur.peek()
-    if token is not None and token.kind == "uservar":
-        cur.next()
-        return user, str(token.value)
-    if cur.accept_op("@"):
-        return user, cur.accept_string() or cur.expect_ident()
-    return user, "%"
+def append_pattern(heading: str, cur: TokenCursor) -> str:
+    """Return the heading of a list of names, which includes the pattern if a LIKE clause is next."""
+    pattern = cur.peek(1)
+    return f"{heading} ({pattern.value})" if cur.peek_word("LIKE") and pattern is not None else heading
+
+
+def parse_listed_database(cur: TokenCursor, plan_ctx: PlanContext) -> str:
+    """Parse an optional FROM clause, and return the database whose objects are listed."""
+    visibility = Visibility(plan_ctx.catalog, plan_ctx.ctx)
+    return resolve_database(plan_ctx, parse_from_clause(cur), visibility.can_list_tables)
 
 
 def resolve_database(plan_ctx: PlanContext, name: str, is_allowed: Callable[[str], bool]) -> str:
@@ -84,29 +91,16 @@ def _list_tables(plan_ctx: PlanContext, database: str) -> list[tuple[str, str]]:
     if database == "information_schema":
         return [(n, "SYSTEM VIEW") for n in plan_ctx.services.system_tables.list_names(database)]
     hidden = database in ("mysql", "sys") and plan_ctx.ctx.program_name in _DUMP_AND_CHECK_CLIENTS
-    names = (
-        []
-        if hidden
-        else [
-            (n, "BASE TABLE")
-            for n in plan_ctx.services.system_tables.list_names(database)
-            if visibility.can_see_table(database, n)
-        ]
-    )
-    names += [(t, "BASE TABLE") for d, t in catalog.tables if d == database and visibility.can_see_table(d, t)]
-    names += [(v, "VIEW") for d, v in catalog.views if d == database and visibility.can_see_table(d, v)]
-    return sorted(names)
+    names = [] if hidden else [(n, "BASE TABLE") for n in plan_ctx.services.system_tables.list_names(database)]
+    names += [(t, "BASE TABLE") for d, t in catalog.tables if d == database]
+    names += [(v, "VIEW") for d, v in catalog.views if d == database]
+    return sorted((name, kind) for name, kind in names if visibility.can_see_table(database, name))
 
 
 def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> Plan:
-    database = resolve_database(
-        plan_ctx, parse_from_clause(cur), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_list_tables
-    )
-    column_name = f"Tables_in_{database}"
-    following = cur.peek(1)
-    if cur.peek_word("LIKE") and following is not None:
-        column_name += f" ({following.value})"
-    columns: list[str | tuple[str, ColumnType]] = [column_name, "Table_type"] if full else [column_name]
+    database = parse_listed_database(cur, plan_ctx)
+    column_name = append_pattern(f"Tables_in_{database}", cur)
+    columns: list[Heading] = [column_name, "Table_type"] if full else [column_name]
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         return [row if full else row[:1] for row in _list_tables(plan_ctx, database)]
@@ -116,9 +110,7 @@ def plan_show_tables(cur: TokenCursor, plan_ctx: PlanContext, *, full: bool) -> 
 
 
 def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    database = resolve_database(
-        plan_ctx, parse_from_clause(cur), Visibility(plan_ctx.catalog, plan_ctx.ctx).can_list_tables
-    )
+    database = parse_listed_database(cur, plan_ctx)
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         engine = services.engine
@@ -128,16 +120,11 @@ def plan_table_status(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             table = engine.catalog.table(database, name)
             if table is None:
                 result.append((name, *[None] * 16, "VIEW" if kind == "VIEW" else ""))
-                continue
-            counter = engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
-            result.append(
-                (name, table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter,
-                 utc_datetime(table.create_time_us), None, None, table.collation, None,
-                 create_options_text(table), table.comment)
-            )  # fmt: skip
+            else:
+                result.append((name, *build_table_status(table, sizes, services)))
         return result
 
-    columns: list[str | tuple[str, ColumnType]] = [
+    columns: list[Heading] = [
         "Name", "Engine", ("Version", ColumnType("int")), "Row_format", ("Rows", bigint()),
         ("Avg_row_length", bigint()), ("Data_length", bigint()), ("Max_data_length", bigint()),
         ("Index_length", bigint()), ("Data_free", bigint()), ("Auto_increment", bigint()),
@@ -194,8 +181,7 @@ def _is_temporary(plan_ctx: PlanContext, resolved: Table | View | list[Column]) 
 
 
 def _parse_target(cur: TokenCursor) -> tuple[str, str]:
-    if not cur.accept_any("FROM", "IN"):
-        raise cur.syntax_error()
+    cur.expect_any("FROM", "IN")
     database, name = cur.expect_name()
     return parse_from_clause(cur) or database, name
 
@@ -215,7 +201,7 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
 
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         columns = (
-            visible_columns(resolved)
+            resolved.user_columns
             if isinstance(resolved, Table)
             else view_columns(resolved, ctx, services)
             if isinstance(resolved, View)
@@ -243,7 +229,7 @@ def columns_plan(plan_ctx: PlanContext, name: tuple[str, str], *, full: bool) ->
                 out.append((c.name, type_text(c.type), null, key, default_text(c), extra_text(c)))
         return out
 
-    columns: list[str | tuple[str, ColumnType]] = ["Field", ("Type", longtext())]
+    columns: list[Heading] = ["Field", ("Type", longtext())]
     if full:
         columns.append("Collation")
     columns += [("Null", text(3)), ("Key", text(3)), ("Default", longtext()), "Extra"]
@@ -260,13 +246,8 @@ def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         if not isinstance(resolved, Table):
             return []
         may_see_column = Visibility(services.engine.catalog, ctx).index_column_filter(resolved.database, resolved.name)
-        return [
-            (resolved.name, non_unique, name, seq, column, order, cardinality, sub_part, None, nullable, kind, "",
-             comment, visible, expr)
-            for non_unique, name, seq, column, order, cardinality, sub_part, nullable, kind, comment, visible, expr
-            in statistics_rows(resolved, TableSizes(services))
-            if is_temporary or column is None or may_see_column(column)
-        ]  # fmt: skip
+        parts = statistics_rows(resolved, TableSizes(services), lambda name: is_temporary or may_see_column(name))
+        return [(resolved.name, *part) for part in parts]
 
     columns: list[Any] = [
         "Table", ("Non_unique", ColumnType("int")), "Key_name", ("Seq_in_index", bigint()), "Column_name", "Collation",
@@ -294,9 +275,12 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         database = plan_ctx.catalog.databases.get(name)
         charset = database.charset if database is not None else "utf8mb4"
         collation = database.collation if database is not None else "utf8mb4_0900_ai_ci"
+        is_implied = (
+            charset != "utf8mb4" and collation.endswith("_ci") and collation == CHARSETS[charset].default_collation
+        )
         ddl = (
             f"CREATE DATABASE{guard} {backtick(name)} /*!40100 DEFAULT CHARACTER SET {charset}"
-            f"{f' COLLATE {collation}' if charset == 'utf8mb4' or not collation.endswith('_ci') else ''} */ "
+            f"{'' if is_implied else f' COLLATE {collation}'} */ "
             "/*!80016 DEFAULT ENCRYPTION='N' */"
         )
         return ShowPlan(
@@ -308,9 +292,7 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return _show_create_user(cur, plan_ctx)
     kind = cur.accept_any("TABLE", "VIEW")
     if kind is None:
-        program_kind = cur.accept_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
-        if program_kind is None:
-            raise cur.syntax_error()
+        program_kind = cur.expect_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
         return plan_show_create_program(program_kind, cur, plan_ctx)
     target = cur.expect_name()
     cur.expect_end()
@@ -330,7 +312,7 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         return ShowPlan(plan_ctx.services, ["Table", ("Create Table", text(1024))], rows)
     if isinstance(resolved, View):
         view = resolved
-        columns: list[str | tuple[str, ColumnType]] = [
+        columns: list[Heading] = [
             "View", ("Create View", text(1024)), "character_set_client", "collation_connection",
         ]  # fmt: skip
 
@@ -354,18 +336,9 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 
 def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    if cur.accept_word("CURRENT_USER"):
-        if cur.accept_op("("):
-            cur.expect_op(")")
-        account = (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host)
-    else:
-        account = parse_account_name(cur)
+    account = parse_account(cur, plan_ctx)
     cur.expect_end()
-    if (
-        account != (plan_ctx.ctx.user.user, plan_ctx.ctx.user.host)
-        and not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_accounts()
-    ):
-        raise mysql_error(1044, plan_ctx.ctx.user.user, plan_ctx.ctx.user.host, "mysql")
+    check_can_see_account(plan_ctx, account)
     user = plan_ctx.catalog.users.get(account)
     if user is None:
         raise mysql_error(1396, "SHOW CREATE USER", f"'{account[0]}'@'{account[1]}'")
@@ -377,3 +350,10 @@ def _show_create_user(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ShowPlan(
         plan_ctx.services, [(f"CREATE USER for {user.user}@{user.host}", text(1024))], lambda ctx, s: [(ddl,)]
     )
+
+
+def check_can_see_account(plan_ctx: PlanContext, account: Account) -> None:
+    """Raise 1044 for another account than the session's, unless the session may see all accounts."""
+    own = plan_ctx.ctx.user.user, plan_ctx.ctx.user.host
+    if account != own and not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_accounts():
+        raise mysql_error(1044, *own, "mysql")

@@ -1,14 +1,14 @@
-"""Format a view's SELECT as MySQL 8.0 does: ``SELECT a FROM t`` becomes ``select `t`.`a` AS `a` from `t` ``."""
+"""Derive a view's columns, and format its SELECT as MySQL 8.0 does: ``select `t`.`a` AS `a` from `t` ``."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import View
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.catalog.model import Column, View
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.compiler.queries import describe_query
@@ -18,7 +18,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.statements.show.expression_text import Unprintable, print_expression
+from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable
 
 
 def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:
@@ -26,14 +26,10 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
 
     `qualified` prefixes tables with their databases, as information_schema does. An invalid view is shown as written.
     """
-    engine = services.engine
     names = ResolvedNames()
-    plan_ctx = PlanContext(
-        engine.catalog, view.database, ctx, engine, services, view.definition, needs=RequiredPrivileges()
-    )
     try:
         tree = parse_stored_view(view.definition)
-        column_names = [c.name for c in describe_query(tree, plan_ctx, names=names)]
+        column_names = [c.name for c in describe_query(tree, _make_context(view, ctx, services), names=names)]
         cross_database = any(t.db and t.db != view.database for t in tree.find_all(exp.Table))
         text = _Printer(names, view.database, qualified or cross_database).query(tree)
     except (MySQLError, Unprintable):
@@ -41,14 +37,37 @@ def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qu
     return text, list(view.columns) == column_names
 
 
-_SET_OPERATIONS: dict[type[exp.Expression], str] = {
-    exp.Union: "union",
-    exp.Except: "except",
-    exp.Intersect: "intersect",
-}
+def view_columns(view: View, ctx: SessionContext, services: InstanceServices) -> list[Column]:
+    """Return the view's columns. For an invalid view, add warning 1356 and return none."""
+    try:
+        results = describe_query(parse_stored_view(view.definition), _make_context(view, ctx, services))
+    except MySQLError:
+        # Omit the cause, which could name tables that the user may not see.
+        ctx.warn("Warning", 1356, mysql_error(1356, view.database, view.name).message)
+        return []
+    columns = []
+    for name, output in zip(view.columns, results, strict=False):
+        base = output.column or Column(name, derive_stored_type(output))
+        default = "0" if base.auto_increment else base.default
+        columns.append(
+            Column(
+                name,
+                base.type,
+                nullable=output.nullable,
+                default=default,
+                default_is_expr=base.default_is_expr,
+                comment=base.comment,
+            )
+        )
+    return columns
 
 
-class _Printer:
+def _make_context(view: View, ctx: SessionContext, services: InstanceServices) -> PlanContext:
+    engine, needs = services.engine, RequiredPrivileges()
+    return PlanContext(engine.catalog, view.database, ctx, engine, services, view.definition, needs=needs)
+
+
+class _Printer(Printer):
     introducer = ""
 
     def __init__(self, names: ResolvedNames, database: str, qualified: bool) -> None:
@@ -88,13 +107,10 @@ class _Printer:
         return f"with {'recursive ' if recursive else ''}{','.join(ctes)} "
 
     def _set_operation(self, node: exp.SetOperation) -> str:
-        word = _SET_OPERATIONS.get(type(node))
-        if word is None:
-            raise Unprintable
         right = self.query(node.expression)
         if isinstance(node.expression, exp.SetOperation):
             right = f"({right})"
-        text = f"{self.query(node.this)} {word}{'' if node.args.get('distinct') else ' all'} {right}"
+        text = f"{self.query(node.this)} {node.key}{'' if node.args.get('distinct') else ' all'} {right}"
         return text + self._order_and_limit(node, {})
 
     def _select(self, node: exp.Select) -> str:
@@ -224,15 +240,13 @@ class _Printer:
         unaliased = table is not None and relation.alias == table.name
         return f"{backtick(relation.database)}.{text}" if self.qualified and unaliased else text
 
-    def expr(self, node: Any) -> str:
-        return print_expression(self, node)
+    def column(self, node: exp.Column) -> str:
+        owner = self.names.columns.get(id(node))
+        return super().column(node) if owner is None else self.qualified_column(owner)
 
     def order(self, order: exp.Expression) -> str:
         """Format an ORDER BY that cannot refer to select items."""
         return self._order(order, {})
-
-    def list(self, nodes: Sequence[exp.Expression]) -> str:
-        return ",".join(self.expr(n) for n in nodes)
 
 
 def _is_derived_table(node: exp.Select) -> bool:

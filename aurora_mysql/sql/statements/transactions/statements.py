@@ -30,8 +30,6 @@ _AUTOCOMMIT, _NO_BACKSLASH = 2, 512
 
 #: A LOCK TABLES statement with more tokens is parsed off the event loop.
 _THREAD_PARSE_THRESHOLD = 1000
-#: Shared result; must not be modified.
-_OK = Ok()
 
 SAVEPOINT_KEYWORDS = ("SAVEPOINT", "RELEASE")
 _SAVEPOINT_PREFIXES = frozenset(
@@ -227,12 +225,8 @@ async def _start(services: InstanceServices, ctx: SessionContext, statement: Sta
     read_only: bool | None = None
     snapshot = False
     for part in " ".join(words).split(" , ") if words else ():
-        if part in ("READ ONLY", "READ WRITE") and read_only is not None:
-            raise mysql_error(1064, statement.text[:80], 1)
-        if part == "READ ONLY":
-            read_only = True
-        elif part == "READ WRITE":
-            read_only = False
+        if part in ("READ ONLY", "READ WRITE") and read_only is None:
+            read_only = part == "READ ONLY"
         elif part == "WITH CONSISTENT SNAPSHOT":
             snapshot = True
         else:

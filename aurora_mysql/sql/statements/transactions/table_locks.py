@@ -32,8 +32,7 @@ def parse_lock_tables(text: str, ctx: SessionContext) -> list[TableLockRequest]:
     """Parse ``LOCK TABLES t [[AS] alias] {READ [LOCAL] | [LOW_PRIORITY] WRITE}, ...``. Raises 1064 or 1046."""
     cur = TokenCursor.from_sql(text)
     cur.expect_word("LOCK")
-    if cur.accept_any("TABLES", "TABLE") is None:
-        raise cur.syntax_error()
+    cur.expect_any("TABLES", "TABLE")
     requests: list[TableLockRequest] = []
     while True:
         database, name = cur.expect_name()
@@ -70,7 +69,8 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
     for _ in range(_MAX_ATTEMPTS):
         catalog = engine.catalog
         modes = _resolve_modes(catalog, ctx, requests)
-        for table, _ in _tables(catalog, modes).values():
+        tables = [(catalog.tables[key], mode) for key, mode in modes.items()]
+        for table, _ in tables:
             if table.id in engine.crashed:
                 raise mysql_error(1194, table.name)
         if any(mode == "WRITE" for mode in modes.values()) and not engine.is_writer:
@@ -80,7 +80,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
             if "WRITE" in modes.values():
                 await engine.global_read_lock.acquire_write_intent(owner, timeout_s)
                 engine.check_write(ctx)
-            for (_, _), (table, mode) in sorted(_tables(catalog, modes).items(), key=lambda item: item[1][0].id):
+            for table, mode in sorted(tables, key=lambda item: item[0].id):
                 resources = _resources(table, mode)
                 is_free = all(engine.locks.is_free(*resource) for resource in resources)
                 engine.locks.table_locks_immediate += is_free
@@ -91,7 +91,7 @@ async def lock_tables(engine: Engine, ctx: SessionContext, requests: Sequence[Ta
         except BaseException:
             _release(engine, owner, acquired)
             raise
-        if all(engine.is_current(table) for table, _ in _tables(catalog, modes).values()):
+        if all(engine.is_current(table) for table, _ in tables):
             break
         _release(engine, owner, acquired)
     else:
@@ -114,10 +114,6 @@ def _resources(table: Table, mode: str) -> list[tuple[tuple[str, int], LockMode]
     if mode == "WRITE":
         return [(("m", table.id), "X")]
     return [(("m", table.id), "S"), (("t", table.id), "S")]
-
-
-def _tables(catalog: Catalog, modes: dict[tuple[str, str], str]) -> dict[tuple[str, str], tuple[Table, str]]:
-    return {key: (catalog.tables[key], mode) for key, mode in modes.items()}
 
 
 def _resolve_modes(

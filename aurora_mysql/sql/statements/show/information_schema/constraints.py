@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.show.create_statements import escape_expression, expression_text
+from aurora_mysql.sql.statements.show.create_statements import escape_expression
+from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, integer, longtext
-
-Row = tuple[Any, ...]
 
 
 def _key_column_usage(

@@ -14,13 +14,12 @@ from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.digest_summary import DigestStatistics
 from aurora_mysql.sql.functions.scalar.formatting import format_duration_ps
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, longtext, text
-
-Row = tuple[Any, ...]
 
 _QUANTILES = (0.95, 0.99, 0.999)
 #: The sys views shorten a longer statement, as sys.format_statement() does.

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
-from aurora_mysql.catalog.model import Catalog, Grant, parse_routine_level
+from aurora_mysql.catalog.model import Grant, parse_routine_level
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import (
     ALL,
     DYNAMIC_PRIVILEGES,
@@ -17,12 +18,9 @@ from aurora_mysql.sql.access.privileges import (
     privileges_of,
 )
 from aurora_mysql.sql.access.visibility import Visibility
-from aurora_mysql.sql.context.services import InstanceServices, SystemTable
+from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.show.plan import Row
 from aurora_mysql.sql.statements.show.system_table_builders import columns_of, datetime_type, integer, text
-
-Rows = Callable[[SessionContext, InstanceServices], list[Row]]
 
 PRIVILEGE_COLUMNS = [
     "Select", "Insert", "Update", "Delete", "Create", "Drop", "Reload", "Shutdown", "Process", "File", "Grant",
@@ -140,17 +138,8 @@ def _applicable_roles(*, admin_only: bool) -> Rows:
             user = users.get(grantee)
             default = user is not None and role in user.default_roles
             if admin or not admin_only:
-                result.append(
-                    (
-                        ctx.user.user,
-                        ctx.user.host,
-                        *grantee,
-                        *role,
-                        _yes_no(admin),
-                        _yes_no(default),
-                        _yes_no(mandatory),
-                    )
-                )
+                flags = map(_yes_no, (admin, default, mandatory))
+                result.append((ctx.user.user, ctx.user.host, *grantee, *role, *flags))
         return result
 
     return rows
@@ -258,14 +247,10 @@ RELATIONS: dict[str, SystemTable] = {
 # -- mysql ----------------------------------------------------------------------------------------------------------
 
 
-def _catalog(services: InstanceServices) -> Catalog:
-    return services.engine.catalog
-
-
 def _databases(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (g.host, g.database, g.user, *privilege_flags(g, _DATABASE_PRIVILEGE_COLUMNS))
-        for g in _catalog(services).grants.values()
+        for g in services.engine.catalog.grants.values()
         if g.database and not g.table
     ]
 
@@ -285,7 +270,7 @@ def _table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (g.host, g.database, g.user, g.table, "", None, _format_privilege_set(privileges_of(g), g.grant_option),
          _format_privilege_set(frozenset(name for name, _ in g.columns)))
-        for g in _catalog(services).grants.values()
+        for g in services.engine.catalog.grants.values()
         if g.table and parse_routine_level(g.table) is None
     ]  # fmt: skip
 
@@ -293,7 +278,7 @@ def _table_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
 def _column_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (g.host, g.database, g.user, g.table, column, None, _format_privilege_set(names))
-        for g in _catalog(services).grants.values()
+        for g in services.engine.catalog.grants.values()
         for column, names in _by_column(g)
     ]
 
@@ -310,7 +295,7 @@ def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row
             _format_privilege_set(privileges_of(g), g.grant_option),
             None,
         )
-        for g in _catalog(services).grants.values()
+        for g in services.engine.catalog.grants.values()
         if (routine := parse_routine_level(g.table)) is not None
     ]
 
@@ -318,7 +303,7 @@ def _routine_grants(ctx: SessionContext, services: InstanceServices) -> list[Row
 def _global_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (g.user, g.host, name, "Y" if _is_grantable(g, name) else "N")
-        for g in _catalog(services).grants.values()
+        for g in services.engine.catalog.grants.values()
         if not g.database
         for name in _privilege_names(g)
         if name in DYNAMIC_PRIVILEGES
@@ -328,13 +313,15 @@ def _global_grants(ctx: SessionContext, services: InstanceServices) -> list[Row]
 def _role_edges(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (host, name, u.host, u.user, "Y" if admin else "N")
-        for u in _catalog(services).users.values()
+        for u in services.engine.catalog.users.values()
         for name, host, admin in u.roles
     ]
 
 
 def _default_roles(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    return [(u.host, u.user, host, name) for u in _catalog(services).users.values() for name, host in u.default_roles]
+    return [
+        (u.host, u.user, host, name) for u in services.engine.catalog.users.values() for name, host in u.default_roles
+    ]
 
 
 MYSQL: dict[str, SystemTable] = {

@@ -7,14 +7,12 @@ from collections.abc import Iterator
 from typing import Any
 
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
-from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
-from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, text
+from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, text, utc_datetime
 from aurora_mysql.sql.statements.show.table_sizes import PAGE_BYTES, TableSizes
-
-Row = tuple[Any, ...]
 
 #: N_COLS counts InnoDB's row id, transaction id and undo pointer.
 _SYSTEM_COLUMNS = 3

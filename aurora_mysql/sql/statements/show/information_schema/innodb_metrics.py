@@ -8,7 +8,7 @@ from typing import Any
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.information_schema.status import status_rows
-from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
+from aurora_mysql.sql.statements.show.system_table_builders import utc_datetime
 
 #: The name, subsystem and type of each metric that repeats a status variable, and the variable.
 _FROM_STATUS = (

@@ -3,20 +3,14 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import can_see_sessions
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.information_schema.locks import INNODB_TRX, list_waiting_states
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, integer, longtext, text
-
-Row = tuple[Any, ...]
-
-ENGINES: list[Row] = [
-    ("InnoDB", "DEFAULT", "Supports transactions, row-level locking, and foreign keys", "YES", "YES", "YES"),
-]
 
 
 def process_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -36,15 +30,15 @@ def process_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return rows
 
 
-def _engines(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    return ENGINES
+def engine_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+    return [("InnoDB", "DEFAULT", "Supports transactions, row-level locking, and foreign keys", "YES", "YES", "YES")]
 
 
 def _character_sets(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [(c.name, c.default_collation, c.description, c.max_bytes) for c in CHARSETS.values()]
 
 
-def _collations(ctx: SessionContext, services: InstanceServices) -> list[Row]:
+def collation_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (c.name, c.charset, c.id, "Yes" if CHARSETS[c.charset].default_collation == c.name else "", "Yes", c.sortlen,
          c.pad)
@@ -70,7 +64,7 @@ def _plugins(ctx: SessionContext, services: InstanceServices) -> list[Row]:
 
 RELATIONS: dict[str, SystemTable] = {
     "engines": SystemTable(
-        columns_of("ENGINE", "SUPPORT", ("COMMENT", text(80)), "TRANSACTIONS", "XA", "SAVEPOINTS"), _engines
+        columns_of("ENGINE", "SUPPORT", ("COMMENT", text(80)), "TRANSACTIONS", "XA", "SAVEPOINTS"), engine_rows
     ),
     "character_sets": SystemTable(
         columns_of("CHARACTER_SET_NAME", "DEFAULT_COLLATE_NAME", ("DESCRIPTION", text(2048)), ("MAXLEN", integer())),
@@ -79,7 +73,7 @@ RELATIONS: dict[str, SystemTable] = {
     "collations": SystemTable(
         columns_of("COLLATION_NAME", "CHARACTER_SET_NAME", ("ID", bigint()), "IS_DEFAULT", "IS_COMPILED",
                    ("SORTLEN", integer()), "PAD_ATTRIBUTE"),
-        _collations,
+        collation_rows,
     ),
     "collation_character_set_applicability": SystemTable(
         columns_of("COLLATION_NAME", "CHARACTER_SET_NAME"), _applicability

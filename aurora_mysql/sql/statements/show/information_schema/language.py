@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from functools import cache
-from typing import Any
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.engine.inverted_indexes import STOP_WORDS
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES, Effect, Variable
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
@@ -14,8 +14,6 @@ from aurora_mysql.sql.functions.registry import UNLIMITED, Function
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED, RESERVED_BY_MYSQL
 from aurora_mysql.sql.statements.show.system_table_builders import columns_of, integer, longtext, text
-
-Row = tuple[Any, ...]
 
 _ID = ColumnType("int", unsigned=True)
 _CATEGORIES = ("Functions", "System Variables", "Reserved Words")

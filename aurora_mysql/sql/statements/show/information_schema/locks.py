@@ -13,6 +13,7 @@ from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.locks.report import count_held, list_locks, list_waits
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.show.system_table_builders import (
@@ -24,8 +25,6 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     require_process_privilege,
     text,
 )
-
-Row = tuple[Any, ...]
 
 _GAP_MODES = {"G": "X,GAP", "I": "X,INSERT_INTENTION"}
 _METADATA_WAIT = "Waiting for table metadata lock"

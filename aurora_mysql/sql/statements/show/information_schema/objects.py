@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
-from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable, SystemTables
 from aurora_mysql.sql.context.session import SessionContext
@@ -18,15 +18,14 @@ from aurora_mysql.sql.parse.ddl.printer import type_text
 from aurora_mysql.sql.statements.dml.view_definition import is_updatable
 from aurora_mysql.sql.statements.show.create_statements import (
     column_key,
+    create_options_text,
     default_text,
     escape_expression,
-    expression_text,
     extra_text,
     key_expression_text,
 )
-from aurora_mysql.sql.statements.show.events import event_rows
-from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
-from aurora_mysql.sql.statements.show.programs import information_trigger_rows, parameter_rows, routine_rows
+from aurora_mysql.sql.statements.show.expression_text import expression_text
+from aurora_mysql.sql.statements.show.programs import event_rows, information_trigger_rows, parameter_rows, routine_rows
 from aurora_mysql.sql.statements.show.system_table_builders import (
     bigint,
     columns_of,
@@ -35,14 +34,12 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     integer,
     longtext,
     text,
+    utc_datetime,
 )
-from aurora_mysql.sql.statements.show.table_options import create_options_text
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes
-from aurora_mysql.sql.statements.show.view_columns import view_columns
-from aurora_mysql.sql.statements.show.view_text import view_text
+from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 from aurora_mysql.util.memoize import identity_cache
 
-Row = tuple[Any, ...]
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys")
 ALL_PRIVILEGES = "select,insert,update,references"
 
@@ -78,10 +75,6 @@ def _index_table_names(catalog: Catalog) -> dict[str | None, list[tuple[str, str
     return by_name
 
 
-def visible_columns(table: Table) -> list[Column]:
-    return list(table.user_columns)
-
-
 def _schemata(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     databases = services.engine.catalog.databases
     rows = []
@@ -96,18 +89,21 @@ def _system_charset(name: str) -> tuple[str, str]:
     return ("utf8mb3", "utf8mb3_general_ci") if name == "information_schema" else ("utf8mb4", "utf8mb4_0900_ai_ci")
 
 
+def build_table_status(table: Table, sizes: TableSizes, services: InstanceServices) -> Row:
+    """Return the columns ENGINE to TABLE_COMMENT of TABLES, which SHOW TABLE STATUS also has."""
+    counter = services.engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
+    return (
+        table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter, utc_datetime(table.create_time_us),
+        None, None, table.collation, None, create_options_text(table), table.comment,
+    )  # fmt: skip
+
+
 def _tables(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     engine = services.engine
     sizes = TableSizes(services)
     rows: list[Row] = []
     for table in visible_tables(ctx, services, name_filter):
-        count, average, size = sizes.estimate_size(table)
-        counter = engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
-        rows.append(
-            ("def", table.database, table.name, "BASE TABLE", table.engine, 10, "Dynamic", count, average, size, 0, 0,
-             0, counter, utc_datetime(table.create_time_us), None, None, table.collation, None,
-             create_options_text(table), table.comment)
-        )  # fmt: skip
+        rows.append(("def", table.database, table.name, "BASE TABLE", *build_table_status(table, sizes, services)))
     visibility = Visibility(engine.catalog, ctx)
     for view in engine.catalog.views.values():
         if name_filter.may_match(view.database, view.name) and visibility.can_see_table(view.database, view.name):
@@ -206,7 +202,7 @@ def _columns(ctx: SessionContext, services: InstanceServices, name_filter: Objec
     visibility = Visibility(catalog, ctx)
     for table in visible_tables(ctx, services, name_filter):
         privileges_on = visibility.column_privileges(table.database, table.name)
-        for position, column in enumerate(visible_columns(table), 1):
+        for position, column in enumerate(table.user_columns, 1):
             if privileges := privileges_on(column.name):
                 key = column_key(table, column)
                 rows.append(_column_row(table.database, table.name, position, column, key, privileges))
@@ -242,22 +238,20 @@ def _system_table_columns(tables: SystemTables, database: str) -> dict[str, list
 _BOUNDING_BOX_BYTES = 32
 
 
-def statistics_rows(table: Table, sizes: TableSizes) -> Iterator[Row]:
-    """Yield one row per key part.
-
-    The fields are NON_UNIQUE, INDEX_NAME, SEQ_IN_INDEX, COLUMN_NAME, COLLATION, CARDINALITY, SUB_PART, NULLABLE,
-    INDEX_TYPE, INDEX_COMMENT, IS_VISIBLE and EXPRESSION.
-    """
+def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[str], bool]) -> Iterator[Row]:
+    """Yield NON_UNIQUE and the columns INDEX_NAME to EXPRESSION of STATISTICS for each visible key part."""
     for index in table.indexes:
         for number, part in enumerate(index.parts, 1):
             column = table.column(part.column)
             functional = column is not None and column.name.startswith(FUNCTIONAL_PREFIX)
+            if not functional and not may_see_column(part.column):
+                continue
             order = None if index.kind == "FULLTEXT" else "D" if part.descending else "A"
             length = _BOUNDING_BOX_BYTES if index.kind == "SPATIAL" else part.length
             yield (
                 0 if index.declared_unique else 1, index.name, number, None if functional else part.column, order,
-                sizes.estimate_cardinality(table, index, number), length,
-                "YES" if column is not None and column.nullable else "", index.shown_kind, index.comment,
+                sizes.estimate_cardinality(table, index, number), length, None,
+                "YES" if column is not None and column.nullable else "", index.shown_kind, "", index.comment,
                 "YES" if index.visible else "NO",
                 escape_expression(key_expression_text(column)) if functional and column is not None else None,
             )  # fmt: skip
@@ -268,14 +262,8 @@ def _statistics(ctx: SessionContext, services: InstanceServices, name_filter: Ob
     visibility, sizes = Visibility(services.engine.catalog, ctx), TableSizes(services)
     for table in visible_tables(ctx, services, name_filter):
         may_see_column = visibility.index_column_filter(table.database, table.name)
-        for row in statistics_rows(table, sizes):
-            non_unique, name, seq, column, order, cardinality, sub_part, nullable, kind, comment, visible, expr = row
-            if column is not None and not may_see_column(column):
-                continue
-            rows.append(
-                ("def", table.database, table.name, non_unique, table.database, name, seq, column, order, cardinality,
-                 sub_part, None, nullable, kind, "", comment, visible, expr)
-            )  # fmt: skip
+        for non_unique, *rest in statistics_rows(table, sizes, may_see_column):
+            rows.append(("def", table.database, table.name, non_unique, table.database, *rest))
     return rows
 
 

@@ -5,15 +5,17 @@ from __future__ import annotations
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, read_controls
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.admin.rds_configuration import list_settings
+from aurora_mysql.sql.statements.admin.rds_procedures import list_settings
 from aurora_mysql.sql.statements.show.accounts import format_user_attributes
 from aurora_mysql.sql.statements.show.information_schema import (
     digests,
     empty,
     grants,
     innodb,
+    instance,
     language,
     locks,
     sys_views,
@@ -22,7 +24,6 @@ from aurora_mysql.sql.statements.show.information_schema import (
 from aurora_mysql.sql.statements.show.information_schema.grants import PRIVILEGE_COLUMNS, privilege_flags
 from aurora_mysql.sql.statements.show.information_schema.instance import process_rows
 from aurora_mysql.sql.statements.show.information_schema.status import status_rows
-from aurora_mysql.sql.statements.show.program_attributes import utc_datetime
 from aurora_mysql.sql.statements.show.system_table_builders import (
     bigint,
     columns_of,
@@ -30,9 +31,8 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     integer,
     longtext,
     text,
+    utc_datetime,
 )
-
-Row = tuple[Any, ...]
 
 
 def variable_text(value: Any) -> str:
@@ -59,19 +59,6 @@ def _name_value_table(rows: Rows) -> SystemTable:
     return SystemTable(columns_of("VARIABLE_NAME", ("VARIABLE_VALUE", text(1024))), rows)
 
 
-PERFORMANCE_SCHEMA: dict[str, SystemTable] = {
-    "global_variables": _name_value_table(variable_rows("GLOBAL")),
-    "session_variables": _name_value_table(variable_rows("SESSION")),
-    "global_status": _name_value_table(status_rows("GLOBAL")),
-    "session_status": _name_value_table(status_rows("SESSION")),
-    "processlist": SystemTable(
-        columns_of(("ID", bigint()), "USER", ("HOST", text(261)), "DB", "COMMAND", ("TIME", integer()), "STATE",
-                   ("INFO", longtext())),
-        process_rows,
-    ),
-}  # fmt: skip
-
-
 def _threads(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
         (number, "thread/sql/one_connection", "FOREGROUND", number, user, host, database, command, seconds, state, info,
@@ -94,7 +81,12 @@ def _user_variables(ctx: SessionContext, services: InstanceServices) -> list[Row
     ]
 
 
-PERFORMANCE_SCHEMA |= {
+PERFORMANCE_SCHEMA: dict[str, SystemTable] = {
+    "global_variables": _name_value_table(variable_rows("GLOBAL")),
+    "session_variables": _name_value_table(variable_rows("SESSION")),
+    "global_status": _name_value_table(status_rows("GLOBAL")),
+    "session_status": _name_value_table(status_rows("SESSION")),
+    "processlist": instance.RELATIONS["processlist"],
     "threads": SystemTable(
         columns_of(("THREAD_ID", bigint()), ("NAME", text(128)), "TYPE", ("PROCESSLIST_ID", bigint()),
             "PROCESSLIST_USER",

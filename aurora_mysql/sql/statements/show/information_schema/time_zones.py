@@ -8,8 +8,8 @@ from functools import cache
 from importlib.resources import files
 from pathlib import Path
 
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import SystemTable
-from aurora_mysql.sql.statements.show.plan import Row
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, empty, integer
 
 #: The header and a local time type of a zone file (RFC 8536).

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, Rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.statements.show.information_schema.objects import database_names, visible_tables
-
-Row = tuple[Any, ...]
 
 
 def _parse_views(services: InstanceServices, visibility: Visibility) -> Iterator[tuple[View, exp.Expression]]:
