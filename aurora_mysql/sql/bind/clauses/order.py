@@ -22,7 +22,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, SortedQuery, SortKey
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.functions.aggregates import call_name, contains_window
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.type_rules import types
@@ -70,7 +70,7 @@ def _find_value(e: BoundExpr, items: _Items) -> int | None:
 def _try_bind_from_items(
     binder: Binder, node: exp.Expression, scope: Scope, items: _Items, number: int
 ) -> tuple[BoundExpr, list[RelationColumn]] | None:
-    """Return `SortKey.from_items`, or None if the key needs other columns or a subquery.
+    """Return `SortKey.from_items`, or None if the key needs other columns, a subquery or a window.
 
     Raises:
         MySQLError: 3065 if it needs other columns and ONLY_FULL_GROUP_BY is set.
@@ -100,7 +100,7 @@ def _try_bind_from_items(
         if only_full_group_by(plan_ctx) and call_name(node) != "any_value":
             raise mysql_error(3065, number, node.sql(dialect="mysql")) from None
         return None
-    return e, columns
+    return None if contains_window(node) else (e, columns)
 
 
 def bind_count(clause: exp.Expression | None) -> tree.Expr | None:

@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from aurora_mysql.sql.bound_tree.analysis import is_same_value
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
+from aurora_mysql.sql.type_rules.collations import is_implicit_collation
 
 
 def strip_conversions(e: BoundExpr) -> BoundExpr:
@@ -41,7 +42,8 @@ def _returns_argument(e: BoundExpr) -> bool:
         case "lower" | "upper" | "weight_string":
             return given.kind == "binary" and not others
         case "collate":
-            return t.collation == given.collation
+            are_alike = given.kind == "string" and all(is_implicit_collation(one.collation) for one in (t, given))
+            return are_alike or t.collation == given.collation
         case "cast" | "convert" | "date" | "time" | "timestamp" if not others:
             if t.kind in ("string", "binary"):
                 is_cut = isinstance(e, BoundCast) and e.length is not None
