@@ -98,7 +98,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
 
 def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> BoundJoin | BoundTable | None:
     source = node.args.get("from_")
-    joins = [join for join in node.args.get("joins") or () if not isinstance(join.this.this, exp.Parameter)]
+    joins = node.args.get("joins") or []
     aggregates = node.args.get("group") is not None or any(map(contains_aggregate, node.expressions))
     ignores_order = aggregates and not any(map(_has_ordered_aggregate, node.expressions))
     queries.consumers += ignores_order

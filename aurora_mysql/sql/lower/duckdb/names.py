@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -69,7 +70,8 @@ class QueryNames:
     columns: dict[RelationColumn, ColumnSql] = field(default_factory=dict)
     #: The SQL of a CTE is what FROM reads.
     ctes: dict[CteKey, QuerySql] = field(default_factory=dict)
-    blocks: dict[tree.Block, BlockSql] = field(default_factory=dict)
+    #: A window in VALUES or in the ORDER BY of a set operation has no SELECT, and so no order of ties.
+    blocks: dict[tree.Block, BlockSql] = field(default_factory=lambda: defaultdict(lambda: BlockSql(list, list)))
 
 
 @dataclass(slots=True)

@@ -26,8 +26,7 @@ _DAY_US = 86_400_000_000
 
 @lowers(BoundWindow, shares_operands=False)
 def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
-    # VALUES and the ORDER BY of a set operation are outside every SELECT, and have no order of ties.
-    name, block = node.operation, lowering.names.blocks.get(node.block) or BlockSql(list, list)
+    name, block = node.operation, lowering.names.blocks[node.block]
     items = list(map(lowering.lower, node.args[: node.width]))
     lowering.builder.row_identity = block.list_row_identity()
     partition = list(map(lowering.lower, node.partition))

@@ -49,7 +49,7 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
     """Plan a SELECT, set operation, VALUES or TABLE statement.
 
     `for_write` marks the query of INSERT ... SELECT, which takes shared locks at isolation levels that lock ranges.
-    ``INTO @a, @b`` is read from the tree, or from ``ast.meta["into"]`` for the forms that sqlglot can't parse.
+    ``INTO @a, @b`` is read from ``ast.meta["into"]``.
 
     Raises:
         MySQLError: as :func:`aurora_mysql.sql.compiler.queries.bind_statement`.

@@ -49,9 +49,6 @@ def take_into_names(ast: exp.Expression) -> list[str]:
     if not isinstance(first, exp.Parameter):
         raise unsupported("SELECT ... INTO OUTFILE")
     names.append(first.name)
-    joins = ast.args.get("joins") or []
-    names += [j.this.this.name for j in joins if isinstance(j.this.this, exp.Parameter)]
-    ast.set("joins", [j for j in joins if not isinstance(j.this.this, exp.Parameter)])
     ast.set("into", None)
     return names
 

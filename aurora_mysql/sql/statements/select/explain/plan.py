@@ -166,20 +166,13 @@ class ExplainPlan:
 def plan_explain(
     ast: exp.Expression, plan_ctx: PlanContext, *, form: str = "TRADITIONAL", analyze: bool = False
 ) -> Plan:
-    """Plan EXPLAIN for the query `ast`. If `ast` is an exp.Describe, its FORMAT applies.
+    """Plan EXPLAIN for the query `ast`.
 
     `form` is TRADITIONAL, TREE or JSON. EXPLAIN ANALYZE runs the query and defaults to TREE.
 
     Raises:
         MySQLError: 1064 if `ast` is not a query, 1791 for an unknown format; or as for SELECT.
     """
-    if isinstance(ast, exp.Describe):
-        style = ast.args.get("style")
-        analyze = analyze or str(style or "").upper() == "ANALYZE"
-        format_node = ast.args.get("format")
-        if format_node is not None:
-            form = str(format_node.name if isinstance(format_node, exp.Expression) else format_node)
-        ast = ast.this
     form = form.upper()
     if form not in ("TRADITIONAL", "TREE", "JSON"):
         raise mysql_error(1791, form)
