@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 
 from aurora_mysql.sql.parse.ddl.pipes import pipes_to_concat
+from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program, split
@@ -27,9 +28,8 @@ _QUOTED_WITHOUT_ESCAPES = re.compile(
 #: After these tokens, or at the start of a statement, NOT is a prefix operator.
 _BEFORE_OPERAND = frozenset(
     ("SELECT", "WHERE", "AND", "OR", "XOR", "ON", "HAVING", "WHEN", "THEN", "ELSE", "NOT", "DISTINCT", "BETWEEN", "IF",
-     "BY", "SET", "RETURN", "CASE", "IN", "LIKE", "DIV", "MOD", "BINARY",
-     "(", ",", "=", "<", ">", "<=", ">=", "<>", "!=", "<=>", ":=", "+", "-", "*", "/", "%", "!", "&&", "||", "&", "|",
-     CONCATENATION)
+     "BY", "SET", "RETURN", "CASE", "IN", "LIKE", "BINARY", *NUMERIC_OPERATORS,
+     "(", ",", "=", "<", ">", "<=", ">=", "<>", "!=", "<=>", ":=", "!", "&&", "||", CONCATENATION)
 )  # fmt: skip
 _PLAIN_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_$]*")
 _SYNTAX_BITS = (

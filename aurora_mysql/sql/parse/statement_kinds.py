@@ -177,6 +177,7 @@ TABLE = (
 
 _BY_WORDS = {tuple(start.split()): kind for kind in TABLE for start in kind.starts.split(", ")}
 BY_KEYWORD = {words[0]: kind for words, kind in _BY_WORDS.items() if len(words) == 1}
+assert not any(words[1:] and kind.traits for words, kind in _BY_WORDS.items()), "only a first word has traits"
 _PREFIXES = frozenset(words[:count] for words in _BY_WORDS for count in range(1, len(words)))
 _UNKNOWN = Kind("")
 #: Longer tokens cannot be keywords. They are literals, possibly of many megabytes.

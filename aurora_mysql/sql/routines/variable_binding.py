@@ -13,6 +13,7 @@ from aurora_mysql.catalog.collations.keys import is_case_sensitive
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, to_literal
 from aurora_mysql.sql.parse.typed_literals import call_for, needs_call
@@ -23,9 +24,9 @@ from aurora_mysql.util.memoize import bounded_cache
 _BEFORE_VALUES = frozenset(
     ("SELECT", "ALL", "DISTINCT", "DISTINCTROW", "HIGH_PRIORITY", "STRAIGHT_JOIN", "SQL_SMALL_RESULT", "SQL_BIG_RESULT",
      "SQL_BUFFER_RESULT", "SQL_NO_CACHE", "SQL_CALC_FOUND_ROWS", "WHERE", "HAVING", "ON", "AND", "OR", "XOR", "NOT",
-     "BY", "LIMIT", "OFFSET", "LIKE", "REGEXP", "RLIKE", "IN", "BETWEEN", "DIV", "MOD", "CASE", "WHEN", "THEN", "ELSE",
+     "BY", "LIMIT", "OFFSET", "LIKE", "REGEXP", "RLIKE", "IN", "BETWEEN", "CASE", "WHEN", "THEN", "ELSE",
      "INTERVAL", "BINARY", "ESCAPE", "SEPARATOR", "ROWS", "RANGE", "FROM", "FOR", "LEADING", "TRAILING", "BOTH", "KILL",
-     "DO", "SET")
+     "DO", "SET", *filter(str.isalpha, NUMERIC_OPERATORS))
 )  # fmt: skip
 #: Keywords that start a list of table names, and keywords that switch back to values.
 _TABLE_KEYWORDS = frozenset(("FROM", "JOIN", "INTO", "TABLE"))
@@ -44,7 +45,7 @@ TRIGGER_ROWS = ("new", "old")
 _WITH_EXPRESSIONS = PARAMETERIZED_STATEMENTS | {"SET", "DO"}
 
 _COMPARISONS = word_set("= <=> <> != < <= > >= LIKE")
-_NUMERIC_OPERATORS = word_set("+ - * / % DIV MOD & | ^ << >> AS")
+_NUMERIC_OPERATORS = NUMERIC_OPERATORS | {"AS"}
 _CLAUSES = word_set("SELECT WHERE ON SET UPDATE VALUES LIMIT")
 
 #: Return the type and value of a variable, or of a (row, column). The type is None if the name is not a variable.

@@ -12,6 +12,7 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
+from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 
 #: Functions that may be called without parentheses, with the name under which MySQL stores the call.
@@ -140,7 +141,8 @@ def _find_closing(tokens: Sequence[Token], opening: int) -> int:
 
 
 KEYWORD = re.compile(
-    r"(?i)AND|OR|XOR|NOT|IN|IS|NULL|LIKE|BETWEEN|REGEXP|RLIKE|ESCAPE|TRUE|FALSE|UNKNOWN|CASE|WHEN|THEN|ELSE|END|DIV|MOD|"
+    r"(?i)AND|OR|XOR|NOT|IN|IS|NULL|LIKE|BETWEEN|REGEXP|RLIKE|ESCAPE|TRUE|FALSE|UNKNOWN|CASE|WHEN|THEN|ELSE|END|"
+    rf"{'|'.join(filter(str.isalpha, NUMERIC_OPERATORS))}|"
     r"INTERVAL|DAY|MONTH|YEAR|HOUR|MINUTE|SECOND|WEEK|QUARTER|MICROSECOND|AS|SIGNED|UNSIGNED|CHAR|DECIMAL|DATE|"
     r"DATETIME|TIME|JSON|BINARY|COLLATE|TIMESTAMP|SOUNDS|CHARACTER|SET|_\w+|FROM|BOTH|LEADING|TRAILING|FOR|DOUBLE|FLOAT|"
     r"INTEGER|USING|RETURNING|ON|EMPTY|ERROR|DEFAULT|MEMBER|OF|CHARSET|YEAR_MONTH|DAY_(HOUR|MINUTE|SECOND)|"

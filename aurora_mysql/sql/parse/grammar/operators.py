@@ -32,3 +32,5 @@ NODES = {symbol: kind for operators in _BY_LEVEL.values() for symbol, kind in op
 #: The level of each symbol that can follow an operand.
 LEVELS = {symbol: level for level, operators in _BY_LEVEL.items() for symbol in operators}
 LEVELS |= dict.fromkeys((*NEGATABLE_PREDICATES, "NOT", "SOUNDS", "MEMBER"), PREDICATE)
+#: The arithmetic and bit operators, for the code that reads tokens without parsing them.
+NUMERIC_OPERATORS = frozenset(symbol for symbol, level in LEVELS.items() if level >= ARITHMETIC) - {"COLLATE", "&>"}

@@ -13,6 +13,7 @@ from aurora_mysql.sql.functions.builtins import find_function, is_builtin, print
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, parenthesize, referenced_columns
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES, WRITTEN
+from aurora_mysql.sql.parse.grammar.operators import NODES, NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.keywords import BARE_FUNCTIONS
 from aurora_mysql.sql.type_rules import types
@@ -23,10 +24,8 @@ class Unprintable(Exception):
 
 
 _OPERATORS: dict[type[exp.Expression], str] = {
-    exp.Add: "+", exp.Sub: "-", exp.Mul: "*", exp.Div: "/", exp.Mod: "%", exp.IntDiv: "DIV",
+    **{NODES[symbol]: symbol for symbol in NUMERIC_OPERATORS - {"MOD"}},
     exp.EQ: "=", exp.NEQ: "<>", exp.GT: ">", exp.GTE: ">=", exp.LT: "<", exp.LTE: "<=", exp.NullSafeEQ: "<=>",
-    exp.BitwiseAnd: "&", exp.BitwiseOr: "|", exp.BitwiseXor: "^", exp.BitwiseLeftShift: "<<",
-    exp.BitwiseRightShift: ">>",
 }  # fmt: skip
 _OPPOSITES: dict[type[exp.Expression], str] = {
     exp.EQ: "<>", exp.NEQ: "=", exp.GT: "<=", exp.GTE: "<", exp.LT: ">=", exp.LTE: ">",
