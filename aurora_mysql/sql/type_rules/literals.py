@@ -181,7 +181,7 @@ def read_number(text: str) -> tuple[SqlType, int | float | str]:
             return SqlType("int", precision=len(text)), value
         return types.UINT if value < 2**64 else types.decimal(len(text), 0), value
     int_part, _, fraction = text.partition(".")
-    int_digits, scale = len(int_part.lstrip("-0")), min(len(fraction), types.MAX_SCALE)
+    int_digits, scale = len(int_part.lstrip("0")), min(len(fraction), types.MAX_SCALE)
     if "e" in text.lower() or int_digits + scale > MAX_WIDE_DIGITS:
         return types.DOUBLE, float(text)
     if text.isdigit() or int_digits + len(fraction) > types.MAX_DIGITS:

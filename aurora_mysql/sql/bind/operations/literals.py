@@ -48,20 +48,20 @@ def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> BoundExpr:
     context, index, text, is_string = binder.context, node.meta.get("param"), node.this, node.is_string
     t = SqlType("string", literal_charset=charset) if (charset := node.meta.get(LITERAL_CHARSET)) else types.STRING
     if index is None:
-        return _bind_text(text, t) if is_string else bind_number(binder, text)
+        return _bind_text(text, t) if is_string else _bind_number(binder, text)
     if not (is_string or text.isdigit()) and (fraction := _try_number_parameter(context, node, index)) is not None:
         return fraction
     # With the same fingerprint, a longer number may have another type.
     if context.pinning or not (is_string or (text.isdigit() and len(text) < 20 and int(text) < 2**63)):
         context.plan_ctx.pinned_params.add(index)
-        return _bind_text(text, t) if is_string else bind_number(binder, text)
+        return _bind_text(text, t) if is_string else _bind_number(binder, text)
     t, value = (t, text) if is_string else (types.INT, int(text))
     e = BoundLiteral("literal", t, value=value, param_index=index, parameter=index, has_literals=is_string)
     e.row_form, e.is_placeholder = tree.Parameter(t, index=index), is_string and index in context.plan_ctx.placeholders
     return e
 
 
-def bind_number(binder: Binder, text: str) -> BoundLiteral:
+def _bind_number(binder: Binder, text: str) -> BoundLiteral:
     t, value = read_number(text)
     e = BoundLiteral("literal", t, value=value, written=None if isinstance(value, int) else text)
     number = tree.Constant(t, value=Decimal(value) if t.kind == "decimal" else value)

@@ -15,13 +15,13 @@ from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bind.operations.literals import bind_constant, bind_number
+from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import OUTER_VALUE
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, SessionValue, SuppliedValue, get_row_form
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue, SuppliedValue, get_row_form
 from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
@@ -29,6 +29,7 @@ from aurora_mysql.sql.context.statement_values import SessionSource
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
+from aurora_mysql.sql.type_rules.numbers import wide
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
 
@@ -56,9 +57,9 @@ def _bind_variable(binder: Binder, operation: str, value: Any, read: SessionSour
     if isinstance(value, int) and not -(2**63) <= value < 2**64:
         value = Decimal(value)
     if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
-        e = bind_number(binder, f"{value:f}")
-        e.operation = operation
-        return e
+        int_part, _, fraction = (text := f"{value:f}").partition(".")
+        t = wide(len(int_part.lstrip("-0")) + len(fraction[: types.MAX_SCALE]), len(fraction))
+        return binder.add_row_form(BoundLiteral(operation, t, value=text, written=text), None)
     t = value_type(value)
     return bind_session_value(operation, read, t, is_long=t.textual)
 

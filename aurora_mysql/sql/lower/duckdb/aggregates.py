@@ -50,7 +50,6 @@ _DUCKDB_NAMES = {"std": "stddev_pop", "stddev": "stddev_pop", "variance": "var_p
 @lowers(BoundAggregate, GroupConcat, shares_operands=False)
 def _lower_aggregate(lowering: Lowering, node: BoundAggregate) -> str | TypedSql:
     block = lowering.names.blocks[node.block]
-    block.has_aggregate = True
     block.aggregate_depth += 1
     items = lowering.lower_args(node)
     block.aggregate_depth -= 1

@@ -61,7 +61,6 @@ def _lower_column(lowering: Lowering, node: GroupedColumn) -> str | TypedSql:
     e = lowering.lower(column)
     if (value := _get_group(lowering, node.block).columns.get(column.origin)) is not None:
         return value
-    block.has_aggregate = True
     # DuckDB's any_value() skips NULLs, and so would combine the columns of different rows.
     return f"first({e.sql}{block.write_read_order() if node.is_ordered else ''})"
 

@@ -96,8 +96,6 @@ class BlockSql:
     group: GroupSql | None = None
     #: Above zero while the arguments of an aggregate are lowered.
     aggregate_depth: int = 0
-    #: The SQL so far calls an aggregate. Without one, a query that has a single group needs GROUP BY ().
-    has_aggregate: bool = False
     #: The alias of an extra one-row table, or ''. An aggregate of this query that has only outer columns also reads
     #: that table, because DuckDB would otherwise compute the aggregate in the outer query.
     local_row: str = ""

@@ -10,7 +10,9 @@ from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.sql.bound_tree.analysis import has_subquery, is_random
-from aurora_mysql.sql.bound_tree.groups import BoundWindow
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
+from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key, sort_key
@@ -50,6 +52,14 @@ def _list_row_keys(names: QueryNames, select: BoundSelect) -> list[str]:
     return [names.columns[c].sql for table in list_tables(select.sources) for c in table.columns if c.identifies_row]
 
 
+def _writes_aggregate(e: BoundExpr, select: BoundSelect) -> bool:
+    """Return True if the SQL of `e` surely has an aggregate of `select`. CHARSET() and others omit their arguments."""
+    if isinstance(e, BoundAggregate):
+        return e.block is select.reads.block
+    writes_args = isinstance(e, BoundArithmetic | BoundCast) or e.operation in ("coalesce", "ifnull")
+    return writes_args and e.type.kind != "null" and any(_writes_aggregate(arg, select) for arg in e.args)
+
+
 class _SelectWriter:
     """Lowers the clauses up to HAVING when it is created, then writes the query in the form that its order needs."""
 
@@ -59,7 +69,7 @@ class _SelectWriter:
         self._group_by = "" if select.group is None else lower_group_by(lowering, select.reads.block, select.group)
         self._values = list(map(lowering.lower, select.items))
         self._items, self._columns = self._convert_items()
-        if select.group is not None and not self._block.has_aggregate:
+        if select.group is not None and not any(_writes_aggregate(e, select) for e in select.items):
             self._group_by = self._group_by or " GROUP BY ()"
         self._having = list(map(lowering.lower_condition, select.having))
         self._level = self._list_level_items()

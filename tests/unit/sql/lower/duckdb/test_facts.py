@@ -40,6 +40,8 @@ def test_literals_do_not_change_the_guards_of_warnings(tmp_path: Path, word: str
         ("SELECT DISTINCT id FROM t ORDER BY NTILE(2) OVER (ORDER BY id DESC)", [(2,), (1,)]),
         ("SELECT id FROM t UNION SELECT 3 ORDER BY RANK() OVER (ORDER BY id DESC)", [(3,), (2,), (1,)]),
         ("SELECT v FROM t GROUP BY v COLLATE utf8mb4_general_ci HAVING v = '1'", [("1",)]),
+        ("SELECT COERCIBILITY(MAX(v)) FROM t", [(2,)]),
+        ("SELECT (SELECT ABS(COUNT(*)) FROM t u WHERE u.id > t.id) FROM t", [(1,), (0,)]),
         ("SELECT LEFT('abc', CAST(id AS DECIMAL(40,30))) FROM t", [("a",), ("ab",)]),
         # The collation is older than the Georgian capitals, so only DuckDB takes them for the small letters.
         ("SELECT id FROM t WHERE v = UPPER(v)", [(1,)]),
