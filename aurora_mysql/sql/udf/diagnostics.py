@@ -1,6 +1,6 @@
 """Deliver warnings from UDFs to the session.
 
-A UDF runs on a DuckDB thread and knows nothing of the session. So the translated statement passes a token, as a bound
+A UDF runs on a DuckDB thread and knows nothing of the session. So the generated statement passes a token, as a bound
 parameter, to every UDF that may warn.
 """
 

@@ -1,1 +1,1 @@
-"""Translation of the clauses of a query: WITH, FROM, GROUP BY, windows, ORDER BY and set operations."""
+"""Binds the clauses of a query: WITH, FROM, GROUP BY, windows, ORDER BY and set operations."""

@@ -63,7 +63,7 @@ class Builder:
         return f"CAST({self.param(source)} AS {types.duckdb_type(t)})"
 
     def sum_argument(self, n: TypedSql) -> str:
-        """Return the SQL of `n` as the argument of a sum, in 64-bit arithmetic if the translation is optimistic."""
+        """Return the SQL of `n` as the argument of a sum, in 64-bit arithmetic if the lowering is optimistic."""
         if not (self.optimistic and n.narrow_sql):
             return n.sql
         self.narrowed = True

@@ -12,7 +12,7 @@ from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.lower.duckdb.expression import text_literal
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
-#: Matches error('AURORA:<number>:<argument>'), which translated SQL raises on purpose.
+#: Matches error('AURORA:<number>:<argument>'), which generated SQL raises on purpose.
 _EXPLICIT_ERROR = re.compile(r"AURORA:(\d+):([^\n]*)")
 _OVERFLOW = re.compile(
     r"""Overflow|out of range|Could not cast value|Could not convert string ['"]-?[\d.]+['"] to (?:U?INT|DECIMAL)"""

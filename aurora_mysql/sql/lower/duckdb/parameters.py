@@ -1,4 +1,4 @@
-"""Parameter sources: where a translated statement gets the values to bind at each execution."""
+"""Parameter sources: where DuckDB's SQL gets the values to bind at each execution."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reject deeply nested expressions from their tokens. DuckDB would too, but only after seconds of translation."""
+"""Reject deeply nested expressions from their tokens. DuckDB would too, but only after seconds of planning."""
 
 from __future__ import annotations
 
