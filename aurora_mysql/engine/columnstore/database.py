@@ -89,6 +89,8 @@ class ColumnStore:
                 "autoload_known_extensions": "false",
                 "preserve_insertion_order": "true",
                 "checkpoint_threshold": _NO_AUTO_CHECKPOINT,
+                # For ORDER BY ... LIMIT, DuckDB 2.0.1 skips row groups by statistics that include deleted rows.
+                "disabled_optimizers": "row_group_pruner",
             },
         )
         # DuckDB's threads mostly run long queries, so threads that serve clients and commits get priority.

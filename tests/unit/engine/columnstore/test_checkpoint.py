@@ -168,3 +168,14 @@ def test_cursor_is_released_if_its_first_statement_fails(tmp_path: Path, monkeyp
         await node.crash()
 
     run(work)
+
+
+def test_limit_finds_the_first_row_after_an_update_of_checkpointed_rows(tmp_path: Path) -> None:
+    """The old row group's statistics still include its deleted rows."""
+    duck = ColumnStore(tmp_path / "a.duckdb", threads=1, memory_limit_bytes=256 << 20, bootstrap=())
+    duck.root.execute("CREATE TABLE t (id BIGINT, v VARCHAR); INSERT INTO t VALUES (1, 'a'), (3, 'b'), (7, 'c')")
+    duck.checkpoint()
+    duck.root.execute("DELETE FROM t WHERE id < 7; INSERT INTO t VALUES (3, 'd')")
+    rows = duck.borrow().execute("SELECT v FROM t ORDER BY id NULLS FIRST LIMIT 1").fetchall()
+    duck.close()
+    assert rows == [("d",)]
