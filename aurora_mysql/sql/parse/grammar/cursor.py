@@ -177,7 +177,10 @@ class GrammarCursor:
             return exp.Literal(this=unescape(token[1:-1], token[0]), is_string=True)
         if symbol == BYTES:
             kind = exp.HexString if "x" in token[:2].lower() else exp.BitString
-            return kind(this=token[2:] if token[0] == "0" else token[2:-1])
+            digits = token[2:] if token[0] == "0" else token[2:-1]
+            if kind is exp.BitString and digits.strip("01"):
+                self.refuse(-1)
+            return kind(this=digits)
         if token[0] == "-":  # A bound value.
             return make_node(exp.Neg, this=exp.Literal(this=token[1:], is_string=False))
         return exp.Literal(this="0" + token if token[0] == "." else token, is_string=False)
