@@ -37,7 +37,7 @@ MAX_KEPT_CHARS = 256
 #: Deferred lowering runs on the event loop, so a larger tree is lowered during planning, which may use a thread.
 _MAX_DEFERRED_BYTES = 200_000
 #: The approximate sizes of the parts of a bound tree, with their row forms and access plans.
-_QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES = 2_000, 3_000, 400, 700
+_QUERY_BYTES, _TABLE_BYTES, _COLUMN_BYTES, _NODE_BYTES, _OUTPUT_BYTES = 2_000, 3_000, 400, 700, 1_000
 
 
 class BoundStatement(NamedTuple):
@@ -186,5 +186,5 @@ def _estimate_bytes(queries: StatementBinder, query: BoundQuery) -> int:
     context = queries.context
     tables = [*(source.table for source in context.table_sources), *(use.relation for use in context.relations)]
     table_bytes = sum(_TABLE_BYTES + _COLUMN_BYTES * len(table.columns) for table in tables)
-    node_bytes = _NODE_BYTES * (context.node_count + max(queries.output_count, len(query.columns)))
+    node_bytes = _NODE_BYTES * context.node_count + _OUTPUT_BYTES * max(queries.output_count, len(query.columns))
     return _QUERY_BYTES + table_bytes + node_bytes + len(context.plan_ctx.sql_text)

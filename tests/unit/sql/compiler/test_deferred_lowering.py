@@ -122,7 +122,7 @@ def test_estimated_size_is_near_measured_size(tmp_path: Path, monkeypatch: pytes
             deferred.clear()
             await execute(world, sql)
             for one in deferred:
-                measured_bytes = detach_and_measure(one, (), world.services)
-                assert 0.7 < one.size_bytes / measured_bytes < 2, sql
+                ratio = one.size_bytes / detach_and_measure(one, (), world.services)
+                assert 0.7 < ratio < 2, sql
 
     run(tmp_path, work)
