@@ -1,4 +1,4 @@
-"""What the binder collects about one statement: its tables, its calls, and the literals that its plan depends on."""
+"""Collects the tables and the calls of one statement, and the literals that its plan depends on."""
 
 from __future__ import annotations
 

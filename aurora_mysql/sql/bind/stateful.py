@@ -44,7 +44,7 @@ OuterReads = Sequence[tuple[exp.Expression, BoundExpr]]
 
 @dataclass(eq=False)
 class StatefulStatement:
-    """What the binder must know about a stateful statement, and what it records about the outermost block.
+    """Describes a stateful statement to the binder, and records the nodes of its outermost block.
 
     Attributes:
         variables: the user variables that change from row to row.

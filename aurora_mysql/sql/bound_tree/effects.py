@@ -1,4 +1,4 @@
-"""What a statement needs from the event loop besides stored rows: system tables, and calls that may wait."""
+"""Describes the system tables and the blocking calls for which a statement needs the event loop."""
 
 from __future__ import annotations
 

@@ -167,7 +167,7 @@ class SortKey(NamedTuple):
 
 
 class Ties(Enum):
-    """What sorts the rows that ORDER BY leaves equal."""
+    """Names the order of the rows that ORDER BY leaves equal."""
 
     #: There are none, or their order can't matter.
     NONE = auto()

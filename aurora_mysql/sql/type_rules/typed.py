@@ -1,4 +1,4 @@
-"""What the type rules know about an expression: its type, and where its value comes from."""
+"""Describes an expression to the type rules: its type, and where its value comes from."""
 
 from __future__ import annotations
 

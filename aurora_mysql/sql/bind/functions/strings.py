@@ -69,7 +69,7 @@ def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 
 @row_rule("lpad", "rpad")
 def _build_padding(context: BindContext, e: FunctionCall) -> Expr:
-    # The Python body is no fallback, because only DuckDB's form checks the size of the result before it builds it.
+    # The Python body is not used, because only DuckDB's form checks the size of the result before building it.
     return call(e.type, {"string": e.operation}, *convert_arguments(e))
 
 

@@ -1,4 +1,4 @@
-"""What the lowering knows about the SQL that it has written, without searching it for words that a literal may have.
+"""Records facts about generated SQL, so that the lowering need not search it for words that a literal may have.
 
 `SqlFacts` describes the SQL of a whole node. Within a node, SQL is a plain string, which may contain marks. No literal
 or name contains the control characters that delimit a mark, and `Builder.finish` replaces all marks.

@@ -62,7 +62,7 @@ class ColumnSql(NamedTuple):
 
 @dataclass(slots=True)
 class QueryNames:
-    """What the lowering has written so far for the parts of one statement's queries."""
+    """Holds the SQL that the lowering has written so far for the parts of one statement's queries."""
 
     #: Gives the order in which each block reads its rows. The row program must come from the same plans.
     planner: AccessPlanner
