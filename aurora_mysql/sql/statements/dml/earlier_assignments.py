@@ -10,17 +10,14 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bind.target_rows import find_first_table
+from aurora_mysql.sql.bind.write_names import Names, is_column_name, substitute
+from aurora_mysql.sql.bind.written_columns import list_matches
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.registry import SAME_STRING
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.statements.dml.names import (
-    Names,
-    is_column_name,
-    substitute,
-)
 from aurora_mysql.sql.statements.row_expressions.stored_expressions import parse_stored_expression
 from aurora_mysql.sql.statements.select.side_effects import Effects
 from aurora_mysql.sql.type_rules import types
@@ -123,8 +120,7 @@ class EarlierAssignments:
         """Return the type of a table's column, unless the column is unknown or already has a converted value."""
         if node.name.lower() in self._converted:
             return None
-        tables = (table for alias, table in self._tables.items() if node.table.lower() in ("", alias.lower()))
-        return next((column.type for table in tables if (column := table.column(node.name))), None)
+        return next((column.type for _, column in list_matches(node, self._tables)), None)
 
     def is_read_by(self, alias: str, value: exp.Expression) -> bool:
         return any((alias.lower(), column.name.lower()) in self._values for column in value.find_all(exp.Column))
@@ -170,9 +166,7 @@ class EarlierAssignments:
         return self._plan_ctx.track_temporary(result)
 
     def _assigns_to(self, item: exp.Expression, alias: str) -> bool:
-        if qualifier := str(item.this.text("table")):
-            return qualifier.lower() == alias.lower()
-        return alias in self._tables and self._tables[alias].column(item.this.name) is not None
+        return alias in dict(list_matches(item.this, self._tables))
 
     def _find_direct_table(self, statement: exp.Expression) -> str:
         """Return the alias of the table whose new values are visible, or '' if there is none or no item reads one."""

@@ -9,7 +9,7 @@ from typing import Any, Protocol, runtime_checkable
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
+from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.queries import convert_to_rows
@@ -19,6 +19,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
+from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
@@ -46,14 +47,14 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     Raises:
         MySQLError: 1146, 1054, 1110, 1136, 1235 and what expressions raise.
     """
-    target, names = ast.this, None
+    target, names = ast.this, []
     if isinstance(target, exp.Schema):
         names = [node.name for node in target.expressions]
         target = target.this
     if not isinstance(target, exp.Table):
         raise unsupported("this INSERT target")
     table = resolve_table(target, plan_ctx)
-    columns = _resolve_columns(table, names)
+    columns = bind_inserted_columns(table, names)
     source = ast.args.get("expression")
     source = source and unwrap(source)
     plan = InsertPlan(
@@ -108,23 +109,6 @@ def get_row_values(row: exp.Expression) -> list[exp.Expression]:
     return single.expressions if single is not None and is_row else cells
 
 
-def _resolve_column(table: Table, name: str) -> Column:
-    if (column := table.column(name)) is None or column.name == HIDDEN_KEY:
-        raise mysql_error(1054, name, "field list")
-    return column
-
-
-def _resolve_columns(table: Table, names: list[str] | None) -> list[Column]:
-    if not names:
-        return list(table.visible_columns)
-    columns: list[Column] = []
-    for name in names:
-        if (column := _resolve_column(table, name)) in columns:
-            raise mysql_error(1110, name)
-        columns.append(column)
-    return columns
-
-
 def _adapt_to_column(node: exp.Expression, column: Column) -> exp.Expression:
     """Adapt an expression to its target column. Literals are left alone, so that they need no evaluation."""
     return node if isinstance(node, exp.Literal) else for_column(node, column)
@@ -140,7 +124,7 @@ def _compile_assignment(
     name: exp.Expression, value: exp.Expression, table: Table, both: Table, plan_ctx: PlanContext
 ) -> Assignment:
     """Compile one ON DUPLICATE KEY UPDATE assignment."""
-    column = _resolve_column(table, name.name)
+    column = bind_written_column(table, name.name)
     expression = None if is_default(value) else RowExpression(for_column(value, column, both), both, plan_ctx)
     return Assignment(table.position[column.name.lower()], expression)
 

@@ -8,17 +8,12 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.write_names import Names, Relation, find_values_argument, is_column_name
+from aurora_mysql.sql.bind.written_columns import bind_assigned_column, bind_written_column
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import column_type_of
-from aurora_mysql.sql.statements.dml.names import (
-    Names,
-    Relation,
-    find_values_argument,
-    is_column_name,
-)
 from aurora_mysql.sql.statements.dml.table_aliases import use_table_name
 
 _VALUES_PREFIX = "values$"
@@ -64,19 +59,11 @@ class ProposedRow:
         conflict, alias = insert.args["conflict"], target.alias_or_name
         nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
-        row_alias, has_subquery = insert.meta.get("row_alias"), any(isinstance(node, exp.Query) for node in nodes)
-        # The common forms need no scopes: only the row alias leads away from the existing row.
-        if row_alias and not (has_subquery or insert.meta["row_columns"]):
-            for column in columns:
-                if column.table.lower() == row_alias.lower():
-                    self._read_proposed(column, column.name)
-        elif columns and (row_alias or _find_readable_source(insert)):
+        if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):
             self._rewrite_columns(insert, target, columns, [column.name for column in inserted], plan_ctx)
         for node in nodes:
             if (argument := find_values_argument(node)) is not None:
-                if argument.text("table") not in ("", alias):
-                    raise mysql_error(1054, f"{argument.text('table')}.{argument.name}", "field list")
-                self._read_proposed(node, argument.name)
+                self._read_proposed(node, bind_assigned_column(argument, {alias: table})[1].name)
         use_table_name(conflict, alias, table.name)
 
     def _rewrite_columns(
@@ -106,9 +93,7 @@ class ProposedRow:
                 node.replace(exp.column(f"{_SELECT_PREFIX}{self._extra_items.index(node)}", quoted=True))
 
     def _read_proposed(self, node: exp.Expression, name: str) -> None:
-        if self._table.column(name) is None:
-            raise mysql_error(1054, name, "field list")
-        node.replace(exp.column(_VALUES_PREFIX + name, quoted=True))
+        node.replace(exp.column(_VALUES_PREFIX + bind_written_column(self._table, name).name, quoted=True))
 
     @property
     def extra_count(self) -> int:

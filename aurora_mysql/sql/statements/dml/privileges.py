@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table, View
+from aurora_mysql.sql.bind.write_names import is_column_name
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import STARRED, get_security_context, mark_target
 from aurora_mysql.sql.parse.trees import list_nodes
-from aurora_mysql.sql.statements.dml.names import is_column_name
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
 _QualifiedName = tuple[str, str]

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from sqlglot import exp
 
+from aurora_mysql.sql.bind.write_names import Names
 from aurora_mysql.sql.context.plan import PlanContext
-from aurora_mysql.sql.statements.dml.names import Names
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 

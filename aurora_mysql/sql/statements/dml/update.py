@@ -9,7 +9,7 @@ from functools import partial
 import duckdb
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table, View
+from aurora_mysql.catalog.model import View
 from aurora_mysql.core._native import summarize_update
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import clear_in_slices
@@ -21,6 +21,7 @@ from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
+from aurora_mysql.sql.bind.written_columns import bind_assigned_column
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
@@ -236,7 +237,8 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     for item in earlier.items:
         if item.this.text("table").lower() in derived:
             raise mysql_error(1288, item.this.text("table"), "UPDATE")
-        alias, table, column = _find_assigned(item.this, tables)
+        alias, column = bind_assigned_column(item.this, tables)
+        table = tables[alias]
         if alias not in targets:
             targets[alias] = _Target(TableWriter(table, plan_ctx))
             partition = found[alias][0].args.get("partition")
@@ -303,19 +305,6 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
         if single and not in_query and any(one.expression for one in target.assignments):
             plan.statement = ast
     return plan
-
-
-def _find_assigned(name: exp.Expression, tables: dict[str, Table]) -> tuple[str, Table, Column]:
-    """Return an assigned column with its table and that table's alias. Raises 1054, 1052."""
-    qualifier = name.text("table").lower()
-    matches = [
-        (alias, table, column)
-        for alias, table in tables.items()
-        if qualifier in ("", alias.lower()) and (column := table.column(name.name)) and column.name != HIDDEN_KEY
-    ]
-    if len(matches) != 1:
-        raise mysql_error(1052 if matches else 1054, name.sql(dialect="mysql").replace("`", ""), "field list")
-    return matches[0]
 
 
 def _strip_qualifier(node: exp.Expression, alias: str, plan_ctx: PlanContext) -> exp.Expression:

@@ -12,6 +12,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Catalog, Table, View
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.column_names import named_part
+from aurora_mysql.sql.bind.write_names import Names, RelationColumn, substitute
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.required_privileges import (
     INVOKER,
@@ -25,7 +26,6 @@ from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_w
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.parse.joins import list_joins, list_tables
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
-from aurora_mysql.sql.statements.dml.names import Names, RelationColumn, substitute
 from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes
 
 #: The parts of a SELECT that an updatable view may have.

@@ -12,11 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.required_privileges import get_security_context
-from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
-from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
-from aurora_mysql.sql.statements.dml.names import (
+from aurora_mysql.sql.bind.write_names import (
     Names,
     Reference,
     RelationColumn,
@@ -24,6 +20,10 @@ from aurora_mysql.sql.statements.dml.names import (
     qualify,
     substitute,
 )
+from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.required_privileges import get_security_context
+from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
+from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
 from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes, point_to_alias, use_table_name

@@ -9,9 +9,9 @@ from functools import cached_property
 from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.bind.write_names import Names
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.joins import list_joins, list_tables
-from aurora_mysql.sql.statements.dml.names import Names
 
 
 def filter_stored_relations(tree: exp.Expression, nodes: Iterable[exp.Expression]) -> list[exp.Table]:

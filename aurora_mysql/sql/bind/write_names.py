@@ -1,4 +1,4 @@
-"""Ask the binder which columns the names in a write or a view refer to, before the syntax tree is rewritten."""
+"""Resolves the names in a write or a view, before a planner rewrites its syntax tree."""
 
 from __future__ import annotations
 

@@ -1,0 +1,41 @@
+"""Resolves the names of the columns that a write inserts or assigns."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from sqlglot import exp
+
+from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
+from aurora_mysql.errors import mysql_error
+
+
+def bind_written_column(table: Table, name: str) -> Column:
+    """Return a column of the only table that a statement writes. Raises 1054."""
+    if (column := table.column(name)) is None or column.name == HIDDEN_KEY:
+        raise mysql_error(1054, name, "field list")
+    return column
+
+
+def bind_inserted_columns(table: Table, names: Sequence[str]) -> list[Column]:
+    """Return the columns of an INSERT's list, or all visible ones if the list is empty. Raises 1054, 1110."""
+    columns: list[Column] = []
+    for name in names:
+        if (column := bind_written_column(table, name)) in columns:
+            raise mysql_error(1110, name)
+        columns.append(column)
+    return columns or list(table.visible_columns)
+
+
+def list_matches(name: exp.Expression, tables: Mapping[str, Table]) -> list[tuple[str, Column]]:
+    """Return the columns that `name` can refer to among `tables`, each with the alias of its table."""
+    qualifier = name.text("table").lower()
+    found = ((alias, table.column(name.name)) for alias, table in tables.items() if qualifier in ("", alias.lower()))
+    return [(alias, column) for alias, column in found if column is not None and column.name != HIDDEN_KEY]
+
+
+def bind_assigned_column(name: exp.Expression, tables: Mapping[str, Table]) -> tuple[str, Column]:
+    """Return the only match of `list_matches`. Raises 1052, 1054."""
+    if len(matches := list_matches(name, tables)) != 1:
+        raise mysql_error(1052 if matches else 1054, name.sql(dialect="mysql").replace("`", ""), "field list")
+    return matches[0]
