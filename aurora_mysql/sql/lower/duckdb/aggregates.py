@@ -8,7 +8,7 @@ from aurora_mysql.catalog.collations.keys import sorts_by_code_point
 from aurora_mysql.catalog.values.wide_decimal import SCALE
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupConcat
-from aurora_mysql.sql.lower.duckdb import duckdb_forms, wide_decimals, zero_dates
+from aurora_mysql.sql.lower.duckdb import wide_decimals, zero_dates
 from aurora_mysql.sql.lower.duckdb.bits import lower_bit_aggregate
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import (
@@ -26,7 +26,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_json,
     as_number,
     as_string,
-    evaluate_once,
     round_to_display_scale,
     text_literal,
     with_sql,
@@ -102,7 +101,7 @@ def write_aggregate(lowering: Lowering, node: BoundAggregate | BoundWindow, item
             order = "" if over else lowering.names.blocks[node.block].write_read_order()
             return f"('[' || string_agg(COALESCE({as_json(e)}, 'null'), ', '{order}){over} || ']')"
         case "json_objectagg":
-            return _write_json_object(as_string(e), as_json(items[1]), over)
+            return _write_json_object(TypedSql(as_string(e), types.STRING, facts=e.facts), as_json(items[1]), over)
     return f"{_DUCKDB_NAMES.get(name, name)}({as_double(e)}){over}"
 
 
@@ -151,9 +150,9 @@ def _divide_exactly(total: str, count: str, summand: SqlType, t: SqlType) -> str
     return f"CAST({last} AS DECIMAL({types.MAX_DIGITS - t.scale},0)) * {unit}"
 
 
-def _write_json_object(key: str, value: str, over: str) -> str:
-    member = f"{evaluate_once(key, duckdb_forms.json_quote)} || ': ' || COALESCE({value}, 'null')"
-    object_sql = f"my_json_objectagg(list({key}){over}, list({member}){over})"
+def _write_json_object(key: TypedSql, value: str, over: str) -> str:
+    member = f"{as_json(key)} || ': ' || COALESCE({value}, 'null')"
+    object_sql = f"my_json_objectagg(list({key.sql}){over}, list({member}){over})"
     # Check the size first, because DuckDB holds the GIL while it passes the members to the UDF.
     size = f"CAST(sum(strlen({member})){over} AS BIGINT)"
     return f"CASE WHEN count(*){over} > 0 THEN {guard_packet_size('json_objectagg', size, size, object_sql)} END"
@@ -188,7 +187,7 @@ def _join_sorted_distinct(e: TypedSql, separator: str) -> str:
     value = e.sql if e.collated else collated_sql(e)
     item = TypedSql("item_", e.type)
     order = sort_key(item)
-    if e.type.kind == "string" and order == string_sort_key(item):
+    if e.type.kind == "string" and not e.type.is_enum_or_set:
         order = f"create_sort_key({order}, 'ASC NULLS LAST')"  # A struct doesn't keep a collation.
     pairs = f"list_transform(list(DISTINCT {value}), lambda item_: {{key: {order}, text: {as_string(item)}}})"
     texts = f"list_transform(list_sort({pairs}), lambda pair_: pair_.text)"

@@ -153,13 +153,9 @@ def _divide(x: TypedSql, y: TypedSql, t: SqlType, increment: int) -> str:
         digits = min(max(quotient_digits(x.type.scale, y.type.scale, increment), t.scale), types.MAX_SCALE)
         return f"my_wide_quotient({as_wide(x)}, {as_wide(y)}, {digits})"
     # The UDF takes operands that are too wide for 128 bits or too long to repeat. A DOUBLE would lose digits.
-    slow = f"my_decimal_quotient({_digits(x)}, {_digits(y)}, {t.scale}, {t.display_scale is None})"
+    texts = f"CAST({x.sql} AS VARCHAR), CAST({y.sql} AS VARCHAR)"
+    slow = f"my_decimal_quotient({texts}, {t.scale}, {t.display_scale is None})"
     return _exact_quotient(x, y, t) or f"CAST({slow} AS {types.duckdb_type(t)})"
-
-
-def _digits(e: TypedSql) -> str:
-    """Convert an exact number to a string with all of its digits."""
-    return f"CAST({e.sql} AS VARCHAR)"
 
 
 #: Operands whose SQL is longer than this are divided by a UDF, because the native form repeats them.

@@ -15,7 +15,7 @@ from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
 from aurora_mysql.sql.type_rules import types
 
 #: A parameter, or else a mark that leaves no SQL (see `facts`).
-_PLACEHOLDER = re.compile("\x01(?:(\\d+|[WDS])|R|T[\\d ]*)\x01")
+_PLACEHOLDER = re.compile("\x01(?:(\\d+|[WDS])|T[\\d ]*)\x01")
 
 #: The parameter sources behind the placeholders in `WARN`, `TODAY` and `SESSION`.
 _MARKERS: dict[str, ParamSource] = {"W": warning_token, "D": Now(0, False), "S": warning_token}

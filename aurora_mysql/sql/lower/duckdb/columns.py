@@ -19,7 +19,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import QuerySql
 from aurora_mysql.sql.type_rules.collations import is_ci, is_implicit_collation
-from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.type_rules.types import SqlType, duckdb_type
 
 #: String types of at most 64 KB.
 _SHORT_STRING_TYPES = frozenset(("char", "varchar", "binary", "varbinary", "enum", "set", "tinytext", "tinyblob"))
@@ -77,13 +77,15 @@ def cast_columns(
     """Cast the `columns` of `query`, a branch of a set operation or recursive CTE, to the types of `targets`."""
     items, results, is_unchanged = [], describe_common_columns(targets), not more_items
     for e, column, target, result in zip(query.read_columns(alias), columns, targets, results, strict=True):
-        sql = _cast_column(e, target)
-        if column.needs_padding(target):
+        needs_cast, needs_padding = _needs_cast(e.type, target.type), column.needs_padding(target)
+        sql = _cast_column(e, target) if needs_cast else e.sql
+        if needs_padding:
             sql = f"({sql} || repeat(from_hex('00'), {target.padded_bytes} - octet_length({sql})))"
-        is_collated = e.collated and sql == e.sql
+        is_converted = needs_cast or needs_padding
+        is_collated = e.collated and not is_converted
         if result.collated != is_collated:
             sql = strip_collation(sql) if is_collated else collated_sql(TypedSql(sql, target.type))
-        is_unchanged = is_unchanged and sql == e.sql
+        is_unchanged = is_unchanged and not is_converted and result.collated == is_collated
         items.append(f"{sql} AS {result.sql}")
     if is_unchanged:
         return QuerySql(query.sql, results, query.has_level, query.row)
@@ -94,14 +96,16 @@ def cast_columns(
     )
 
 
+def _needs_cast(t: SqlType, target: SqlType) -> bool:
+    if t.kind == "decimal" and t.display_scale is not None:
+        return t.without_declaration() != target.without_declaration()
+    if target.kind in ("uint", "bit", "decimal"):
+        return duckdb_type(t) != duckdb_type(target)
+    return t.kind == "null" or t.kind != target.kind
+
+
 def _cast_column(e: TypedSql, target: OutputColumn) -> str:
     kind = e.type.kind
-    if kind == target.type.kind and kind not in ("decimal", "null", "wide"):
-        return e.sql
-    if kind == "decimal" and e.type.without_declaration() == target.type.without_declaration():
-        return e.sql
-    if target.type.kind == "null":
-        return "CAST(NULL AS VARCHAR)"
     if target.numeric_width and kind == "double" and not e.type.scale:
         return f"my_short_dstr({e.sql})"
     if target.float_chars and kind == "float":

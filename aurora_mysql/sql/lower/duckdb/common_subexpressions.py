@@ -14,8 +14,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from aurora_mysql.sql.lower.duckdb.expression import BranchText, TypedSql, is_long
-from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN
+from aurora_mysql.sql.lower.duckdb.duckdb_forms import is_long
+from aurora_mysql.sql.lower.duckdb.expression import BranchText, TypedSql
+from aurora_mysql.sql.lower.duckdb.facts import SUBEXPRESSION_MARK, SqlFacts, may_warn
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
 _PLACEHOLDER = re.compile(f"{SUBEXPRESSION_MARK}\\d+{SUBEXPRESSION_MARK}")
@@ -25,6 +26,11 @@ _MAX_REPEATED = 2000
 _MAX_LEVELS = 100
 
 
+def needs_placeholder(e: TypedSql) -> bool:
+    """Return True for an operand that the rule of a function must not repeat."""
+    return (e.facts.is_random or is_long(e.sql)) and not e.is_literal
+
+
 class Subexpressions:
     """The long subexpressions of one statement."""
 
@@ -32,26 +38,24 @@ class Subexpressions:
         #: The SQL for each placeholder, and the reverse.
         self._sqls: dict[str, str] = {}
         self._placeholders: dict[str, str] = {}
-        #: The placeholders whose SQL has a subquery, which DuckDB doesn't allow in a lambda.
-        self._subqueries: set[str] = set()
+        #: The facts about the operand behind each placeholder.
+        self._facts: dict[str, SqlFacts] = {}
         #: The lambda depth of each SQL string that has lambdas.
         self._levels: dict[str, int] = {}
 
     def abbreviate(self, e: TypedSql) -> TypedSql:
-        """Return `e` with placeholders for its SQL and its texts, where those are long."""
+        """Return `e` with placeholders for its SQL and its texts, where those are long or random."""
 
         def shorten(sql: str) -> str:
-            if not is_long(sql):
+            if not sql or not (e.facts.is_random or is_long(sql)):
                 return sql
             placeholder = f"{SUBEXPRESSION_MARK}{len(self._sqls)}{SUBEXPRESSION_MARK}"
-            if RANDOM not in sql:  # Two calls of UUID() have the same text, but not the same value.
+            if not e.facts.is_random:  # Two calls of UUID() have the same text, but not the same value.
                 placeholder = self._placeholders.setdefault(sql, placeholder)
-            self._sqls[placeholder] = sql
-            if e.facts.has_subquery:
-                self._subqueries.add(placeholder)
+            self._sqls[placeholder], self._facts[placeholder] = sql, e.facts
             return placeholder
 
-        return _rewrite(e, shorten) if e.branch_text or (is_long(e.sql) and not e.is_literal) else e
+        return _rewrite(e, shorten) if e.branch_text or needs_placeholder(e) else e
 
     def expand(self, e: TypedSql, *, allows_lambda: bool) -> TypedSql:
         """Replace the placeholders in `e`. Raises 1436 if the expression is nested too deeply."""
@@ -64,12 +68,12 @@ class Subexpressions:
     def _share(self, sql: str, *, allows_lambda: bool) -> str:
         if not (uses := Counter(_PLACEHOLDER.findall(sql))):
             return sql
-        shared = [one for one, count in uses.items() if count > 1 and _should_share(self._sqls[one], count)]
+        shared = [one for one, count in uses.items() if count > 1 and self._should_share(one, count)]
         level = max(self._levels.get(self._sqls[one], 0) for one in uses) + bool(shared)
         if level > _MAX_LEVELS:
             raise stack_overrun_error()
-        if shared:
-            shared += [one for one in uses if one in self._subqueries and one not in shared]
+        if shared:  # DuckDB doesn't allow a subquery in a lambda.
+            shared += [one for one in uses if self._facts[one].has_subquery and one not in shared]
         sql = self._write(sql, shared if allows_lambda else [])
         if level:
             self._levels[sql] = level
@@ -86,10 +90,10 @@ class Subexpressions:
         body = _PLACEHOLDER.sub(lambda mark: names.get(mark[0]) or self._sqls[mark[0]], sql)
         return f"list_transform([{value}], lambda shared_: {body})[1]" if shared else body
 
-
-def _should_share(sql: str, count: int) -> bool:
-    """Return True if a value used `count` times should be computed once: it is long or random, or may warn."""
-    return (count - 1) * len(sql) > _MAX_REPEATED or WARN in sql or RANDOM in sql
+    def _should_share(self, placeholder: str, count: int) -> bool:
+        """Return True if a value used `count` times should be computed once: it is long or random, or may warn."""
+        sql = self._sqls[placeholder]
+        return (count - 1) * len(sql) > _MAX_REPEATED or self._facts[placeholder].is_random or may_warn(sql)
 
 
 def _rewrite(e: TypedSql, change: Callable[[str], str]) -> TypedSql:

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.collations.keys import (
 from aurora_mysql.catalog.collations.sort_keys import sort_key_call
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, as_string, enum_position
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, as_number, as_string
 from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
     NONE,
@@ -38,11 +38,16 @@ def strip_collation(sql: str) -> str:
     return f"decode(encode({sql}))"
 
 
+def has_matching_collation(e: TypedSql) -> bool:
+    """Return True unless `e` is a string whose DuckDB collation must be added or removed."""
+    return e.type.kind != "string" or e.collated == is_ci(e.type.collation)
+
+
 def collated_sql(e: TypedSql) -> str:
     """Return the SQL of `e` with the DuckDB collation that matches its MySQL collation."""
-    if e.type.kind != "string" or e.collated or not is_ci(e.type.collation):
-        return f"encode({e.sql})" if e.type.kind == "string" and e.collated and not is_ci(e.type.collation) else e.sql
-    return f"({e.sql} COLLATE {duckdb_collation(e.type.collation)})"
+    if has_matching_collation(e):
+        return e.sql
+    return f"encode({e.sql})" if e.collated else f"({e.sql} COLLATE {duckdb_collation(e.type.collation)})"
 
 
 def group_key(e: TypedSql) -> str:
@@ -92,18 +97,22 @@ def string_sort_key(e: TypedSql) -> str:
     return collated_sql(replace(e, sql=text_)) if sorts_by_code_point(collation) else sort_key_call(text_, collation)
 
 
+def needs_sort_key(e: TypedSql) -> bool:
+    """Return True if DuckDB would sort the values of `e` in another order than MySQL."""
+    if e.type.kind != "string":
+        return bool(e.utc_sql) or e.type.kind == "json" or e.type.zero == 2
+    is_plain = sorts_by_code_point(e.type.collation or CONNECTION_COLLATION) and has_matching_collation(e)
+    return not is_plain or e.type.is_enum_or_set or _may_be_padded(e)
+
+
 def sort_key(e: TypedSql) -> str:
+    if not needs_sort_key(e):
+        return e.sql
     if e.utc_sql:
         return sort_key(TypedSql(e.utc_sql, e.type))  # the instant, also where the local time repeats
-    if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "enum":
-        return enum_position(e)
-    if e.type.kind == "string" and e.type.declared is not None and e.type.declared.name == "set":
-        return as_number(e).sql
-    if e.type.kind == "json":
-        return f"my_json_order({as_json(e)})"
-    if e.type.zero == 2:
-        return zero_dates.sort_key(e.sql, e.type.kind)
-    return string_sort_key(e) if e.type.kind == "string" else e.sql
+    if e.type.kind == "string":
+        return as_number(e).sql if e.type.is_enum_or_set else string_sort_key(e)
+    return f"my_json_order({as_json(e)})" if e.type.kind == "json" else zero_dates.sort_key(e.sql, e.type.kind)
 
 
 def apply_collation(e: TypedSql, name: str) -> TypedSql:

@@ -14,7 +14,7 @@ import re
 
 from aurora_mysql.catalog.values.json_tags import TAG_UNIT, JsonTag
 from aurora_mysql.sql.lower.duckdb import zero_dates
-from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN
+from aurora_mysql.sql.lower.duckdb.facts import SUBEXPRESSION_MARK, may_warn
 from aurora_mysql.sql.udf.temporal import UNIT_MONTHS, UNIT_US
 
 #: Arguments whose SQL is longer than this are not repeated.
@@ -23,10 +23,15 @@ _DAY = r"(000[1-9]|00[1-9][0-9]|0[1-9][0-9]{2}|[1-9][0-9]{3})-[0-9]{2}-[0-9]{2}"
 _TIME_OF_DAY = r"([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]"
 
 
+def is_long(sql: str) -> bool:
+    """Return True if `sql` is too long to repeat. A placeholder counts as the long operand that will replace it."""
+    return len(sql) > MAX_REPEATED_LENGTH or SUBEXPRESSION_MARK in sql
+
+
 def may_repeat(*arguments: str) -> bool:
     """Return True if the SQL of these arguments may be written more than once."""
     sql = "".join(arguments)
-    return len(sql) <= MAX_REPEATED_LENGTH and not any(mark in sql for mark in (WARN, SUBEXPRESSION_MARK, RANDOM))
+    return not (is_long(sql) or may_warn(sql))
 
 
 def _fast_if_matches(value: str, pattern: str, fast: str, slow: str) -> str:

@@ -12,7 +12,7 @@ from aurora_mysql.catalog.values.wide_decimal import SCALE as WIDE_SCALE
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, ZERO_DATE, ZERO_DATETIME, DateRules, encode_zero_date
 from aurora_mysql.engine.rows.case_stats import SingleCase
 from aurora_mysql.sql.lower.duckdb import duckdb_forms, zero_dates
-from aurora_mysql.sql.lower.duckdb.facts import RANDOM, SUBEXPRESSION_MARK, WARN, SqlFacts
+from aurora_mysql.sql.lower.duckdb.facts import WARN, SqlFacts
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
@@ -85,23 +85,19 @@ def blob_literal(value: bytes) -> str:
     return "from_hex('" + value.hex() + "')"
 
 
-def is_long(sql: str) -> bool:
-    """Return True if `sql` should be written only once, however often its value is used."""
-    return len(sql) > duckdb_forms.MAX_REPEATED_LENGTH or SUBEXPRESSION_MARK in sql or RANDOM in sql
-
-
 def writes_operand_once(convert: Callable[..., _Converted]) -> Callable[..., _Converted]:
-    """Decorate a conversion that may repeat its operand, so that a long operand is written once.
+    """Decorate a conversion that may repeat its operand, so that a long or random operand is written once.
 
     The operand is bound to a lambda parameter, so it is still evaluated only where the conversion is.
     """
 
     def converted(e: TypedSql, *options: Any) -> Any:
-        if not is_long(e.sql):
+        if not (e.facts.is_random or duckdb_forms.is_long(e.sql)):
             return convert(e, *options)
-        result = convert(replace(e, sql=_VALUE), *options)
+        result = convert(replace(e, sql=_VALUE, facts=replace(e.facts, is_random=False)), *options)
         if isinstance(result, TypedSql):
-            return replace(result, sql=_with_value(e.sql, result.sql))
+            facts = replace(result.facts, is_random=e.facts.is_random)
+            return replace(result, sql=_with_value(e.sql, result.sql), facts=facts)
         return _with_value(e.sql, result)
 
     return cast(Callable[..., _Converted], converted)
@@ -320,7 +316,7 @@ def evaluate_once(value: str, form: Callable[[str], str]) -> str:
 
     `form` must not have a subquery. DuckDB evaluates each occurrence of a constant, which repeats warnings.
     """
-    if WARN not in value and not is_long(value):
+    if duckdb_forms.may_repeat(value):
         return form(value)
     return f"list_transform([{value}], lambda once_: {form('once_')})[1]"
 
@@ -462,9 +458,7 @@ def _format_json(e: TypedSql) -> str:
             return "CAST(NULL AS VARCHAR)"
         case "bool":
             return f"CASE WHEN {e.sql} THEN 'true' WHEN NOT {e.sql} THEN 'false' END"
-        case "int" | "uint":
-            return f"CAST({e.sql} AS VARCHAR)"
-        case "bit" if e.type.declared is None:
+        case "int" | "uint" | "bit" if not e.type.has_bytes:
             return f"CAST({e.sql} AS VARCHAR)"
         case "binary" if e.type.is_geometry:
             return f"my_spatial_varchar('st_asgeojson', {e.sql})"

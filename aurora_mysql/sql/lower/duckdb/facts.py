@@ -14,8 +14,6 @@ from dataclasses import dataclass
 WARN = "\x01W\x01"
 #: The placeholder for the session in calls of long-running UDFs that never warn.
 SESSION = "\x01S\x01"
-#: Precedes a call that has another value each time that it is written.
-RANDOM = "\x01R\x01"
 #: Delimits the number of a long argument (see `common_subexpressions`).
 SUBEXPRESSION_MARK = "\x02"
 #: `WARN`, perhaps followed by the tables that its call reads.
@@ -33,6 +31,8 @@ class SqlFacts:
     has_row_call: bool = False
     #: It reads a string that may be as long as max_allowed_packet.
     may_be_long: bool = False
+    #: It calls a function such as RAND, and so has another value each time that it is written.
+    is_random: bool = False
 
     def add(self, operand: SqlFacts) -> None:
         if not operand.tables <= self.tables:
@@ -40,11 +40,17 @@ class SqlFacts:
         self.has_subquery |= operand.has_subquery
         self.has_row_call |= operand.has_row_call
         self.may_be_long |= operand.may_be_long
+        self.is_random |= operand.is_random
+
+
+def may_warn(sql: str) -> bool:
+    """Return True if `sql` takes the session's diagnostics. Implicit conversions do so too, and have no node."""
+    return WARN in sql
 
 
 def label_warnings(sql: str, tables: frozenset[int]) -> str:
     """Record that the calls in `sql` which may warn read `tables`, unless an operand has labeled them before."""
-    if WARN not in sql:
+    if not may_warn(sql):
         return sql
     labeled = f"{WARN}\x01T{' '.join(map(str, sorted(tables)))}\x01"
     return _WARNING.sub(lambda mark: labeled if mark[1] is None else mark[0], sql)

@@ -131,7 +131,7 @@ def _lower_repeated_call(lowering: Lowering, node: RepeatedCall) -> str:
     first, body = (
         strip_collation(e.sql) if e.collated else e.sql for e in map(lowering.lower, (*node.args, node.level))
     )
-    if body == _ACCUMULATOR:  # such as ABS() of an unsigned value
+    if node.level.operation in ("upper", "lower") and node.type.kind == "binary":  # bytes have no letters
         return first
     levels = ", ".join(_bind_list(lowering.builder, source) for source in node.lists)
     return f"list_reduce(list_zip({levels}), lambda {_ACCUMULATOR}, {_LEVEL}: {body}, {first})"

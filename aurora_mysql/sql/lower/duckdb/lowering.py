@@ -15,9 +15,9 @@ from aurora_mysql.sql.bound_tree.operators import BoundSubquery, ListCase, ListI
 from aurora_mysql.sql.bound_tree.queries import BoundQuery
 from aurora_mysql.sql.bound_tree.relations import Relation
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.common_subexpressions import Subexpressions
+from aurora_mysql.sql.lower.duckdb.common_subexpressions import Subexpressions, needs_placeholder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_boolean, with_sql
-from aurora_mysql.sql.lower.duckdb.facts import SUBEXPRESSION_MARK, SqlFacts, label_warnings
+from aurora_mysql.sql.lower.duckdb.facts import SqlFacts, label_warnings
 from aurora_mysql.sql.lower.duckdb.names import QueryNames, QuerySql
 from aurora_mysql.sql.lower.duckdb.size_guard import UNCHECKED_LEVELS, guard_memory
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -92,8 +92,8 @@ class Lowering:
             self._frame, outer.string_depth = outer, max(outer.string_depth, frame.string_depth)
         outer.facts.add(e.facts)
         if outer.shares_operands:
+            outer.shows_subquery |= e.facts.has_subquery and not needs_placeholder(e)
             e = self._shared.abbreviate(e)
-            outer.shows_subquery |= e.facts.has_subquery and SUBEXPRESSION_MARK not in e.sql
         return e
 
     def _finish(self, node: BoundExpr, e: TypedSql) -> TypedSql:

@@ -92,11 +92,10 @@ def convert_literal(builder: Builder, e: TypedSql, convert: Any, duckdb_type: st
 def string_operands(builder: Builder, a: TypedSql, c: TypedSql, operation: str = "=") -> tuple[str, str]:
     """Return SQL for two strings such that DuckDB compares them in their common collation."""
     collation = common_collation(a, c, operation, builder.settings.collation_connection)
-    bytes_ = None if operation in ORDERED else _try_bytewise_operands(builder, a, c, collation)
-    if bytes_ is not None:
-        return bytes_
     if operation in ORDERED:
         by_key = not sorts_by_code_point(collation)
+    elif operands := _try_bytewise_operands(builder, a, c, collation):
+        return operands
     else:
         is_irregular = a.type.irregular or c.type.irregular or is_language_collation(collation)
         by_key = is_irregular and not is_binary_collation(collation)

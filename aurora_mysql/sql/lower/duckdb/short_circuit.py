@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.facts import WARN, replace_warnings
+from aurora_mysql.sql.lower.duckdb.facts import may_warn, replace_warnings
 
 #: The most operands that one guard repeats.
 _MAX_GUARDS = 8
@@ -27,13 +27,13 @@ def guard_warnings(op: str, parts: Sequence[TypedSql], *, joining: bool) -> list
     guarded = []
     for index, part in enumerate(parts):
         others = [other for at, other in quiet if op == "AND" or at < index]
-        guarded.append(_add_guards(part, others, op, joining) if others and WARN in part.sql else part)
+        guarded.append(_add_guards(part, others, op, joining) if others else part)
     return guarded
 
 
 def _can_guard(part: TypedSql) -> bool:
     """Return True if `part` may be evaluated twice. A subquery is too expensive, and a row call has side effects."""
-    return not (WARN in part.sql or part.facts.has_subquery or part.facts.has_row_call)
+    return not (may_warn(part.sql) or part.facts.has_subquery or part.facts.has_row_call)
 
 
 def _add_guards(part: TypedSql, others: list[TypedSql], op: str, joining: bool) -> TypedSql:

@@ -12,7 +12,8 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, is_long, with_sql
+from aurora_mysql.sql.lower.duckdb.duckdb_forms import is_long
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_json, with_sql
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules import types

@@ -26,16 +26,11 @@ def null_if_zero(x: str, kind: str) -> str:
     return f"CASE WHEN {is_real_date(x, kind)} THEN {x} END"
 
 
-def _day_number(x: str, kind: str) -> str:
-    if kind == "date":
-        return f"CAST({x} - DATE '1970-01-01' AS BIGINT)"
-    return f"CAST(CAST({x} AS DATE) - DATE '1970-01-01' AS BIGINT)"
-
-
 def _packed_date(x: str, kind: str) -> str:
     """Return (year * 13 + month) * 32 + day for a zero date."""
     low, _ = _RANGES[kind]
-    return f"({_day_number(x, kind)} - CASE WHEN {x} < {low} THEN {YEAR_ZERO} ELSE {IRREGULAR_BASE_DAY} END)"
+    days = f"CAST({x if kind == 'date' else f'CAST({x} AS DATE)'} - DATE '1970-01-01' AS BIGINT)"
+    return f"({days} - CASE WHEN {x} < {low} THEN {YEAR_ZERO} ELSE {IRREGULAR_BASE_DAY} END)"
 
 
 def part(x: str, kind: str, name: str) -> str:

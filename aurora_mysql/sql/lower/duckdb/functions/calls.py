@@ -13,7 +13,7 @@ from aurora_mysql.sql.lower.duckdb import expression
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.comparison_keys import search_operand, strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, blob_literal, text_literal, with_sql
-from aurora_mysql.sql.lower.duckdb.facts import RANDOM, WARN
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -94,7 +94,7 @@ def _lower_call(lowering: Lowering, node: FunctionCall) -> TypedSql:
         return sql
     if sql is None:
         sql = call.udf_call() if function.sql is None else function.sql.format(*call.coerce())
-        sql = RANDOM + sql if node.operation in RANDOM_FUNCTIONS else sql
+        lowering.facts.is_random |= node.operation in RANDOM_FUNCTIONS
     if node.type.kind != "string":
         return with_sql(node, f"my_latin1_bytes({sql})" if node.is_bytewise and node.type.kind == "binary" else sql)
     result = with_sql(node, sql, one_case=args[0].one_case if function.keeps_characters else None)

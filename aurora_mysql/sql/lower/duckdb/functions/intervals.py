@@ -21,7 +21,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     temporal_string,
     text_literal,
 )
-from aurora_mysql.sql.lower.duckdb.facts import WARN
+from aurora_mysql.sql.lower.duckdb.facts import WARN, may_warn
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.type_rules import types
 
@@ -133,6 +133,6 @@ def _lower_timestampdiff(call: SqlCall) -> str:
 
     if call.lowering.facts.has_subquery:
         return evaluate_each_once([start, end], lambda parts: difference(*parts))
-    if WARN in start:
+    if may_warn(start):
         return evaluate_once(start, lambda value: difference(value, end))
     return evaluate_once(end, lambda value: difference(start, value))

@@ -15,7 +15,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_string,
     evaluate_once,
 )
-from aurora_mysql.sql.lower.duckdb.facts import RANDOM, WARN
+from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
 from aurora_mysql.sql.type_rules import types
@@ -120,7 +120,8 @@ def _lower_rand(call: SqlCall) -> str:
         seed = as_integer(call.args[0]) if call.args else call.builder.param(_random_seed)
         return f"(hash({', '.join([*call.builder.row_identity, seed])}) / 18446744073709551616)"
     if not call.args:
-        return f"{RANDOM}random()"
+        call.lowering.facts.is_random = True
+        return "random()"
     literal = call.args[0].constant
     seed = as_integer(call.args[0]) if isinstance(literal, str | bytes | None) else f"CAST({int(literal)} AS BIGINT)"
     return f"my_rand_seed({seed}, {'0' if literal is None else 'row_number() OVER () - 1'})"

@@ -12,6 +12,7 @@ from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import check_utf8, convert_charset
+from aurora_mysql.sql.lower.duckdb.common_subexpressions import needs_placeholder
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_blob,
@@ -22,7 +23,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     evaluate_once,
     text_literal,
 )
-from aurora_mysql.sql.lower.duckdb.facts import SESSION, SUBEXPRESSION_MARK, WARN
+from aurora_mysql.sql.lower.duckdb.facts import SESSION, WARN, may_warn
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size, guard_padding, guard_size
 from aurora_mysql.sql.type_rules import types
@@ -139,7 +140,8 @@ def _lower_pad(call: SqlCall) -> str | None:
 @lowers_call("replace")
 def _lower_replace(call: SqlCall) -> str:
     value, old, new = map(as_string, call.args)
-    if SUBEXPRESSION_MARK in call.args[0].sql and _never_grows(call.args[1].constant, call.args[2].constant):
+    subject = call.lowering.known[call.node.args[0]]
+    if needs_placeholder(subject) and _never_grows(call.args[1].constant, call.args[2].constant):
         return f"replace({value}, {old}, {new})"
 
     def guarded(value: str, old: str, new: str) -> str:
@@ -164,7 +166,7 @@ def _repetitions_sql(name: str, count: TypedSql, size_sql: str) -> str:
     """Return how often to repeat a string of `size_sql` bytes: `count`, or NULL if the result would be too long."""
     times = as_integer(count)
     guarded = f"my_times('{name}', {times}, {size_sql}, {WARN})"
-    if WARN in times:
+    if may_warn(times):
         return guarded
     return f"CASE WHEN {times} BETWEEN 0 AND {ORDINARY_TEXT} // greatest({size_sql}, 1) THEN {times} ELSE {guarded} END"
 

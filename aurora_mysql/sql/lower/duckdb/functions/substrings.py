@@ -16,7 +16,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     with_sql,
 )
-from aurora_mysql.sql.lower.duckdb.facts import WARN
+from aurora_mysql.sql.lower.duckdb.facts import may_warn
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 
 
@@ -35,7 +35,7 @@ def _lower_substring(call: SqlCall) -> str:
     if args[0].type.kind == "binary":
         return f"my_bsubstring({args[0].sql}, {start}, {length})"
     value = as_string(args[0])
-    if len(sql := value + start + length) > duckdb_forms.MAX_REPEATED_LENGTH or WARN in sql:
+    if len(sql := value + start + length) > duckdb_forms.MAX_REPEATED_LENGTH or may_warn(sql):
         return f"my_substring({value}, {start}, {length})"
     # For a negative position before the start of the string, MySQL returns '' and DuckDB the overlapping part.
     empty = f"CASE WHEN {value} IS NULL OR {start} IS NULL OR {length} IS NULL THEN NULL ELSE '' END"

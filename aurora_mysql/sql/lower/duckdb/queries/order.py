@@ -16,7 +16,7 @@ from aurora_mysql.sql.bound_tree.queries import (
 )
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.columns import read_column
-from aurora_mysql.sql.lower.duckdb.comparison_keys import sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import needs_sort_key, sort_key
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
 from aurora_mysql.sql.lower.duckdb.names import BlockSql, OptionalSort, QuerySql, RelationSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
@@ -30,8 +30,8 @@ _MAX_LIMIT = 2**62 - 1
 
 
 def lower_sort_key(lowering: Lowering, key: SortKey) -> SortTerm:
-    sql = sort_key(e := lowering.lower(key.value))
-    return SortTerm(key.position + 1 if key.position is not None and sql == e.sql else sql, key.descends)
+    e = lowering.lower(key.value)
+    return SortTerm(sort_key(e) if key.position is None or needs_sort_key(e) else key.position + 1, key.descends)
 
 
 def lower_order(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[SortTerm]:

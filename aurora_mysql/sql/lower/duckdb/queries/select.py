@@ -15,7 +15,7 @@ from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
-from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, needs_group_key, sort_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, has_matching_collation, needs_group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
 from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
@@ -233,7 +233,7 @@ class _SelectWriter:
         keys = []
         for number, e in enumerate(self._values, 1):
             # DuckDB refuses a bare literal here, even with COLLATE.
-            if group_key(e) == e.sql and e.origin is None and not e.collated:
+            if e.origin is None and has_matching_collation(e) and not (e.collated or needs_group_key(e)):
                 keys.append(str(number))
             else:
                 keys.append(group_key(e if e.origin else replace(e, sql=f"coalesce({e.sql}, NULL)")))
