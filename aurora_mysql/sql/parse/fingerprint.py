@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.bound_values import BoundText
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.rewrites import list_rewrite
-from aurora_mysql.sql.parse.rewrites.lifted_values import HEX_KINDS, lift_values, read_negative
+from aurora_mysql.sql.parse.rewrites.lifted_values import HEX_KINDS, find_outer_clause, lift_values, read_negative
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 
@@ -68,50 +68,26 @@ def normalize_insert(statement: Statement) -> Statement:
         index += index < len(tokens) and tokens[index].upper() in modifiers
     words = [token.upper() for token in tokens[:index]]
     flags: list[str] = [word for word in ("REPLACE", "IGNORE") if word in words]
-    name = tokens[index : index + 1]
-    rest = index + 1
-    if tokens[rest : rest + 1] == ["."]:
-        name, rest = tokens[index : index + 3], index + 3
-    head = ["INSERT", "INTO", *name]
-    new_index: dict[int, int] = {}
-    if rest + 1 < len(tokens) and tokens[rest].upper() == "SET" and rest not in statement.literals:
+    rest = index + (3 if tokens[index + 1 : index + 2] == ["."] else 1)
+    rewritten, kept = ["INSERT", "INTO", *tokens[index:rest]], list[int | str]()
+    if rest + 1 < len(tokens) and tokens[rest].upper() == "SET":
         columns: list[str] = []
-        values: list[tuple[int, int]] = []
-        position = rest + 1
-        while position < len(tokens):
-            begin = position
-            while position < len(tokens) and tokens[position] not in ("=", ":="):
-                position += 1
-            if position == begin or position + 1 >= len(tokens) or "," in tokens[begin:position]:
+        while not columns or (rest + 1 < len(tokens) and tokens[rest] == ","):
+            begin = rest + 1
+            equals = next((at for at in range(begin, len(tokens)) if tokens[at] in ("=", ":=")), len(tokens))
+            if equals == begin or equals + 1 >= len(tokens) or "," in tokens[begin:equals]:
                 check_text(statement.text)
-            columns += [*tokens[begin:position], ","]
-            start = position = position + 1
-            depth = 0
-            while position < len(tokens) and not (depth == 0 and _ends_value(tokens, position)):
-                depth += (tokens[position] == "(") - (tokens[position] == ")")
-                position += 1
-            values.append((start, position))
-            if position < len(tokens) and tokens[position] == ",":
-                position += 1
-                continue
-            break
-        else:
-            position -= 1  # Keep the trailing comma, so that the parser rejects it.
-        rewritten = [*head, "(", *columns[:-1], ")", "VALUES", "("]
-        for number, (start, end) in enumerate(values):
-            if number:
-                rewritten.append(",")
-            for i in range(start, end):
-                new_index[i] = len(rewritten)
-                rewritten.append(tokens[i])
-        rewritten.append(")")
-        tail = position
-    else:
-        rewritten = head
-        tail = rest
-    for i in range(tail, len(tokens)):
-        new_index[i] = len(rewritten)
-        rewritten.append(tokens[i])
+            rest, depth = equals + 1, 0
+            while rest < len(tokens) and (depth or not _ends_value(tokens, rest)):
+                depth += (tokens[rest] == "(") - (tokens[rest] == ")")
+                rest += 1
+            columns += [*tokens[begin:equals], ","]
+            kept += [*range(equals + 1, rest), ","]
+        rewritten += ["(", *columns[:-1], ")", "VALUES", "("]
+        kept[-1] = ")"
+    kept += range(rest, len(tokens))  # A number stands for the original token with that index.
+    new_index = {old: new for new, old in enumerate(kept, len(rewritten))}
+    rewritten += [tokens[old] if isinstance(old, int) else old for old in kept]
     literals = {new_index[i]: literal for i, literal in statement.literals.items() if i in new_index}
     return Statement(statement.text, rewritten, literals, "INSERT", statement.param_count, flags, statement.row_alias)
 
@@ -125,14 +101,9 @@ def _is_on_duplicate(tokens: list[str], index: int) -> bool:
     return index + 1 < len(tokens) and tokens[index].upper() == "ON" and tokens[index + 1].upper() == "DUPLICATE"
 
 
-def _has_query(tokens: Sequence[str]) -> bool:
+def _has_query(tokens: list[str]) -> bool:
     """Return True if an INSERT's rows come from a query, where an alias names a derived table and not the new row."""
-    depth = 0
-    for token in tokens:
-        depth += (token == "(") - (token == ")")
-        if depth == 0 and token.upper() in ("SELECT", "WITH"):
-            return True
-    return False
+    return any(find_outer_clause(tokens, word) < len(tokens) for word in ("SELECT", "WITH"))
 
 
 def _extract_row_alias(statement: Statement) -> None:
@@ -234,7 +205,11 @@ def _binary_literal_at(statement: Statement, index: int) -> tuple[bytes, int] | 
         if not introduced or kind != "s" or not isinstance(text, str):
             return None
         value, size = text.encode(), 2
-    return (value, size) if tokens[index + size : index + size + 1] in ([","], [")"]) else None
+    return (value, size) if _ends_cell(tokens, index + size) else None
+
+
+def _ends_cell(tokens: Sequence[str], index: int) -> bool:
+    return index < len(tokens) and tokens[index] in (",", ")")
 
 
 #: From this many rows on, an INSERT is collapsed even if literals follow its rows. The text cache cannot match such a
@@ -268,35 +243,28 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
             token = tokens[index]
             literal = literals.get(index)
             starts_value = depth == 1 and signature[-1] in ("(", ",")
+            is_complete = starts_value and _ends_cell(tokens, index + 1)
             if literal is not None:
                 if literal[0] == "p":
                     return None
-                is_complete = starts_value and tokens[index + 1 : index + 2] in ([","], [")"])
                 signature.append("?v" if is_complete else "?" + literal[0])
                 params.append(literal[1])
             elif starts_value and (binary := _binary_literal_at(statement, index)) is not None:
                 signature.append("?v")
                 params.append(binary[0])
                 index += binary[1] - 1
-            elif (
-                token == "-"
-                and index + 1 in literals
-                and starts_value
-                and tokens[index + 2 : index + 3] in ([","], [")"])
-            ):
+            elif token == "-" and index + 1 in literals and starts_value and _ends_cell(tokens, index + 2):
                 kind, value = literals[index + 1]
                 if kind not in "iIdDf":
                     return None
                 signature.append("?v")
                 params.append(_negate(value))
                 index, has_minus = index + 1, True
-            elif (
-                starts_value and (negative := read_negative(token)) and tokens[index + 1 : index + 2] in ([","], [")"])
-            ):
+            elif is_complete and (negative := read_negative(token)):
                 signature.append("?v")
                 params.append(_negate(negative[1]))
             elif token in ("NULL", "null"):
-                if not starts_value or tokens[index + 1 : index + 2] not in ([","], [")"]):
+                if not is_complete:
                     return None
                 signature.append("?v")
                 params.append(None)

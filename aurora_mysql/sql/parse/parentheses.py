@@ -7,11 +7,8 @@ from sqlglot import exp
 
 def row_items(node: exp.Expression) -> list[exp.Expression] | None:
     """Return the items of a row constructor, or None for a scalar."""
-    if isinstance(node, exp.Tuple):
-        return list(node.expressions)
-    if isinstance(node, exp.Anonymous) and str(node.this).lower() == "row":
-        return list(node.expressions)
-    return None
+    is_row = isinstance(node, exp.Tuple) or (isinstance(node, exp.Anonymous) and str(node.this).lower() == "row")
+    return list(node.expressions) if is_row else None
 
 
 def unwrap(node: exp.Expression) -> exp.Expression:

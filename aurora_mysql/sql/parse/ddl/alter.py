@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Any
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.parse.ddl.columns import parse_charset_name, parse_column, parse_default_literal
+from aurora_mysql.sql.parse.ddl.columns import (
+    parse_charset_name,
+    parse_column,
+    parse_default_value,
+    parse_enclosed_list,
+)
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, ColumnSpec, ForeignKeySpec, KeySpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction, parse_partition_action
 from aurora_mysql.sql.parse.ddl.tables import parse_key_or_constraint, parse_table_options
-from aurora_mysql.sql.parse.grammar.statements import parse_enclosed_expression
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 #: NOCOPY is a MariaDB extension.
@@ -59,18 +64,9 @@ class AlterSpec:
         """The definitions of the columns that the statement adds or changes."""
         return [action.column for action in self.actions if action.column is not None]
 
-    def add(
-        self,
-        kind: str,
-        *,
-        name: str = "",
-        new_name: str = "",
-        column: ColumnSpec | None = None,
-        key: KeySpec | None = None,
-    ) -> AlterAction:
-        action = AlterAction(kind, name, new_name, column, key)
-        self.actions.append(action)
-        return action
+    def add(self, kind: str, **fields: Any) -> AlterAction:
+        self.actions.append(AlterAction(kind, **fields))
+        return self.actions[-1]
 
 
 def parse_alter_table(cur: TokenCursor) -> AlterSpec:
@@ -92,14 +88,10 @@ def _parse_action(cur: TokenCursor, spec: AlterSpec) -> None:
         _parse_add(cur, spec)
     elif cur.accept_word("DROP"):
         _parse_drop(cur, spec)
-    elif cur.accept_word("MODIFY"):
+    elif word := cur.accept_any("MODIFY", "CHANGE"):
         cur.accept_word("COLUMN")
         name = cur.expect_ident()
-        spec.add("change column", name=name, column=parse_column(cur, name))
-    elif cur.accept_word("CHANGE"):
-        cur.accept_word("COLUMN")
-        name = cur.expect_ident()
-        spec.add("change column", name=name, column=parse_column(cur, cur.expect_ident()))
+        spec.add("change column", name=name, column=parse_column(cur, name if word == "MODIFY" else cur.expect_ident()))
     elif cur.accept_word("RENAME"):
         _parse_rename(cur, spec)
     elif cur.accept_word("ALTER"):
@@ -131,26 +123,20 @@ def _parse_action(cur: TokenCursor, spec: AlterSpec) -> None:
 
 
 def _parse_add(cur: TokenCursor, spec: AlterSpec) -> None:
-    keys: list[KeySpec] = []
-    foreign_keys: list[ForeignKeySpec] = []
-    checks: list[CheckSpec] = []
-    if not cur.peek_word("COLUMN") and parse_key_or_constraint(cur, keys, foreign_keys, checks):
-        for key in keys:
+    match parse_key_or_constraint(cur):
+        case KeySpec() as key:
             spec.add("add key", key=key)
-        for foreign_key in foreign_keys:
-            spec.add("add foreign key").foreign_key = foreign_key
-        for check in checks:
-            spec.add("add check").check = check
-        return
-    cur.accept_word("COLUMN")
-    if cur.accept_op("("):
-        while True:
-            spec.add("add column", column=parse_column(cur, cur.expect_ident(), allow_position=False))
-            if not cur.accept_op(","):
-                break
-        cur.expect_op(")")
-        return
-    spec.add("add column", column=parse_column(cur, cur.expect_ident()))
+        case ForeignKeySpec() as foreign_key:
+            spec.add("add foreign key", foreign_key=foreign_key)
+        case CheckSpec() as check:
+            spec.add("add check", check=check)
+        case None:
+            cur.accept_word("COLUMN")
+            if cur.peek_op("("):
+                columns = parse_enclosed_list(cur, lambda: parse_column(cur, cur.expect_ident(), allow_position=False))
+            else:
+                columns = [parse_column(cur, cur.expect_ident())]
+            spec.actions += [AlterAction("add column", column=column) for column in columns]
 
 
 def _parse_drop(cur: TokenCursor, spec: AlterSpec) -> None:
@@ -160,10 +146,8 @@ def _parse_drop(cur: TokenCursor, spec: AlterSpec) -> None:
         spec.add("drop key", name=cur.expect_ident())
     elif cur.accept_word("FOREIGN", "KEY"):
         spec.add("drop foreign key", name=cur.expect_ident())
-    elif cur.accept_word("CHECK"):
-        spec.add("drop check", name=cur.expect_ident())
-    elif cur.accept_word("CONSTRAINT"):
-        spec.add("drop constraint", name=cur.expect_ident())
+    elif word := cur.accept_any("CHECK", "CONSTRAINT"):
+        spec.add("drop check" if word == "CHECK" else "drop constraint", name=cur.expect_ident())
     else:
         cur.accept_word("COLUMN")
         spec.add("drop column", name=cur.expect_ident())
@@ -171,14 +155,10 @@ def _parse_drop(cur: TokenCursor, spec: AlterSpec) -> None:
 
 
 def _parse_rename(cur: TokenCursor, spec: AlterSpec) -> None:
-    if cur.accept_word("COLUMN"):
+    if word := cur.accept_any("COLUMN", "INDEX", "KEY"):
         name = cur.expect_ident()
         cur.expect_word("TO")
-        spec.add("rename column", name=name, new_name=cur.expect_ident())
-    elif cur.accept_any("INDEX", "KEY"):
-        name = cur.expect_ident()
-        cur.expect_word("TO")
-        spec.add("rename key", name=name, new_name=cur.expect_ident())
+        spec.add("rename column" if word == "COLUMN" else "rename key", name=name, new_name=cur.expect_ident())
     else:
         cur.accept_any("TO", "AS")
         cur.accept_op("=")
@@ -200,18 +180,11 @@ def _parse_alter(cur: TokenCursor, spec: AlterSpec) -> None:
     if cur.accept_word("DROP", "DEFAULT"):
         return
     cur.expect_word("SET")
-    if cur.accept_word("VISIBLE"):
-        action.kind = "column visibility"
-    elif cur.accept_word("INVISIBLE"):
-        action.kind, action.flag = "column visibility", False
+    if word := cur.accept_any("VISIBLE", "INVISIBLE"):
+        action.kind, action.flag = "column visibility", word == "VISIBLE"
     else:
         cur.expect_word("DEFAULT")
-        if cur.accept_word("NULL"):
-            action.default_kind = "null"
-        elif cur.peek_op("("):
-            action.default, action.default_kind = parse_enclosed_expression(cur), "expression"
-        else:
-            action.default, action.default_kind = parse_default_literal(cur), "literal"
+        action.default, action.default_kind = parse_default_value(cur)
 
 
 def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:

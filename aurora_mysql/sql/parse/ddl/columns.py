@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from typing import TypeVar
 
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.model import ColumnType
@@ -28,6 +30,15 @@ _INTEGERS = {"tinyint", "smallint", "mediumint", "int", "bigint"}
 _SIZE_PREFIXES = ("tiny", "", "medium", "long")
 _TEMPORAL = {"datetime", "timestamp", "time"}
 _NOW = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
+_T = TypeVar("_T")
+
+
+def parse_enclosed_list(cur: TokenCursor, parse_item: Callable[[], _T], *, allow_empty: bool = False) -> list[_T]:
+    """Parse comma-separated items in parentheses."""
+    cur.expect_op("(")
+    items = [] if allow_empty and cur.peek_op(")") else cur.parse_list(parse_item)
+    cur.expect_op(")")
+    return items
 
 
 def parse_column(cur: TokenCursor, name: str, *, allow_position: bool = True) -> ColumnSpec:
@@ -55,25 +66,16 @@ def parse_type(cur: TokenCursor) -> ColumnType:
 
 
 def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
-    token = cur.next()
-    if token.kind != "word":
-        cur.position -= 1
-        raise cur.syntax_error()
-    word = token.upper
-    unsigned = False
+    word = cur.next().upper
     if word.lower() in GEOMETRY_TYPES or word == "GEOMETRYCOLLECTION":
         return ColumnSpec(name, ColumnType(word.lower().replace("geometrycollection", "geomcollection")))
     if word == "SERIAL":
-        spec = ColumnSpec(name, ColumnType("bigint", unsigned=True), nullable=False, auto_increment=True)
-        spec.unique = True
-        return spec
+        return ColumnSpec(name, ColumnType("bigint", unsigned=True), nullable=False, auto_increment=True, unique=True)
     if word in ("BOOL", "BOOLEAN"):
         return ColumnSpec(name, ColumnType("tinyint", 1))
-    national = False
+    charset = "utf8mb3" if word in ("NATIONAL", "NCHAR", "NVARCHAR") else None
     if word == "NATIONAL":
-        national = True
         word = cur.next().upper
-    national = national or word in ("NCHAR", "NVARCHAR")
     if word == "LONG":
         if not (cur.accept_word("CHAR", "VARYING") or cur.accept_word("CHARACTER", "VARYING")):
             cur.accept_any("VARCHAR", "VARCHARACTER")
@@ -85,39 +87,28 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
             raise cur.syntax_error()
     if base == "double":
         cur.accept_word("PRECISION")
-    if base == "char" and not national and cur.accept_word("BYTE"):
+    if base == "char" and charset is None and cur.accept_word("BYTE"):
         base = "binary"
     if base == "char" and cur.accept_any("VARYING"):
         base = "varchar"
-    length, scale = None, None
-    values: tuple[str, ...] = ()
     if base in ("enum", "set"):
-        values = _parse_members(cur)
-    elif cur.accept_op("("):
+        values = parse_enclosed_list(cur, lambda: _parse_member(cur).rstrip(" "))
+        if base == "set" and len(values) > 64:
+            raise mysql_error(1097, name)
+        return ColumnSpec(name, ColumnType(base, values=tuple(values)), charset)
+    length, scale = None, None
+    if cur.accept_op("("):
         length = cur.expect_integer()
         if base in ("decimal", "float", "double") and cur.accept_op(","):
             scale = cur.expect_integer()
         cur.expect_op(")")
-    zerofill = False
+    unsigned = zerofill = False
     if base in _INTEGERS or base in ("decimal", "float", "double"):
         while modifier := cur.accept_any("UNSIGNED", "SIGNED", "ZEROFILL"):
             zerofill = zerofill or modifier == "ZEROFILL"
             unsigned = unsigned or modifier != "SIGNED"
-    spec = ColumnSpec(name, ColumnType(base))
-    if national:
-        spec.charset = "utf8mb3"
-    spec.type = _build_type(base, length, scale, unsigned, zerofill, values, name)
-    spec.text_chars = length if base == "text" else None
-    if spec.charset == "binary":
-        spec.charset = None
-    return spec
-
-
-def _parse_members(cur: TokenCursor) -> tuple[str, ...]:
-    cur.expect_op("(")
-    values = cur.parse_list(lambda: _parse_member(cur).rstrip(" "))
-    cur.expect_op(")")
-    return tuple(values)
+    column_type = _build_type(base, length, scale, unsigned, zerofill, name)
+    return ColumnSpec(name, column_type, charset, text_chars=length if base == "text" else None)
 
 
 def _parse_member(cur: TokenCursor) -> str:
@@ -134,13 +125,7 @@ def _parse_member(cur: TokenCursor) -> str:
 
 
 def _build_type(
-    base: str,
-    length: int | None,
-    scale: int | None,
-    unsigned: bool,
-    zerofill: bool,
-    values: tuple[str, ...],
-    name: str,
+    base: str, length: int | None, scale: int | None, unsigned: bool, zerofill: bool, name: str
 ) -> ColumnType:
     if base in _INTEGERS:
         if length is not None and length > 255:
@@ -152,8 +137,7 @@ def _build_type(
             display_width = 1
         return ColumnType(base, display_width, unsigned=unsigned, zerofill=zerofill)
     if base == "decimal":
-        precision, digits = (10 if length in (None, 0) else length), scale or 0
-        assert precision is not None
+        precision, digits = length or 10, scale or 0
         if digits > 30:
             raise mysql_error(1425, digits, name, 30)
         if precision > 65:
@@ -190,18 +174,7 @@ def _build_type(
             if length * step <= limit or (prefix == "long" and length <= limit):
                 return ColumnType(prefix + base)
         raise mysql_error(1439, name, 4294967295)
-    if base in ("varchar", "varbinary"):
-        return ColumnType(base, length)
-    if base == "set" and len(values) > 64:
-        raise mysql_error(1097, name)
-    return ColumnType(base, values=values)
-
-
-def _charset_clause(cur: TokenCursor) -> str | None:
-    if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
-        cur.accept_op("=")
-        return parse_charset_name(cur)
-    return None
+    return ColumnType(base, length if base in ("varchar", "varbinary") else None)
 
 
 def parse_charset_name(cur: TokenCursor) -> str:
@@ -211,9 +184,9 @@ def parse_charset_name(cur: TokenCursor) -> str:
 
 def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
     while True:
-        charset = _charset_clause(cur)
-        if charset is not None:
-            spec.charset = get_charset(charset).name
+        if cur.accept_word("CHARACTER", "SET") or cur.accept_word("CHARSET"):
+            cur.accept_op("=")
+            spec.charset = get_charset(parse_charset_name(cur)).name
         elif cur.accept_word("COLLATE"):
             spec.collation, spec.binary_collation = parse_charset_name(cur), False
         elif spec.type.name in CHARACTER_TYPES and cur.accept_word("BINARY"):
@@ -237,10 +210,8 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
         elif cur.accept_word("UNIQUE"):
             cur.accept_word("KEY")
             spec.unique = True
-        elif cur.accept_word("PRIMARY"):
+        elif cur.accept_word("PRIMARY") or cur.peek_word("KEY"):
             cur.expect_word("KEY")
-            spec.primary = True
-        elif cur.accept_word("KEY"):
             spec.primary = True
         elif cur.accept_word("COMMENT"):
             spec.comment = cur.expect_string()
@@ -248,10 +219,8 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
             cur.expect_any("FIXED", "DYNAMIC", "DISK", "MEMORY", "DEFAULT")
         elif cur.accept_word("SRID"):
             spec.type = replace(spec.type, srid=_parse_srid(cur, spec))
-        elif cur.accept_word("VISIBLE"):
-            spec.invisible = False
-        elif cur.accept_word("INVISIBLE"):
-            spec.invisible = True
+        elif word := cur.accept_any("VISIBLE", "INVISIBLE"):
+            spec.invisible = word == "INVISIBLE"
         elif cur.accept_word("REFERENCES"):
             _ignore_references(cur)
         elif cur.peek_word("CONSTRAINT") or cur.peek_word("CHECK"):
@@ -280,12 +249,8 @@ def _parse_srid(cur: TokenCursor, spec: ColumnSpec) -> int:
 def parse_check(cur: TokenCursor, name: str) -> CheckSpec:
     """Parse ``CHECK (expr) [[NOT] ENFORCED]``."""
     cur.expect_word("CHECK")
-    check = CheckSpec(name, parse_enclosed_expression(cur))
-    if cur.accept_word("NOT", "ENFORCED"):
-        check.enforced = False
-    else:
-        cur.accept_word("ENFORCED")
-    return check
+    expression = parse_enclosed_expression(cur)
+    return CheckSpec(name, expression, enforced=cur.accept_word("ENFORCED") or not cur.accept_word("NOT", "ENFORCED"))
 
 
 def _ignore_references(cur: TokenCursor) -> None:
@@ -301,39 +266,32 @@ def _ignore_references(cur: TokenCursor) -> None:
 
 
 def parse_reference_action(cur: TokenCursor) -> str:
-    if cur.accept_word("SET", "NULL"):
-        return "SET NULL"
-    if cur.accept_word("SET", "DEFAULT"):
-        return "SET DEFAULT"
-    if cur.accept_word("NO", "ACTION"):
-        return "NO ACTION"
-    action = cur.accept_any("CASCADE", "RESTRICT")
-    if action is None:
-        raise cur.syntax_error()
-    return action
+    for action in ("SET NULL", "SET DEFAULT", "NO ACTION"):
+        if cur.accept_word(*action.split()):
+            return action
+    return cur.expect_any("CASCADE", "RESTRICT")
 
 
 def _parse_default(cur: TokenCursor, spec: ColumnSpec) -> None:
-    if cur.accept_word("NULL"):
-        spec.default, spec.default_kind = "", "null"
-        return
     if cur.peek_any(*_NOW):
         spec.default, spec.default_kind = _parse_current_timestamp(cur, spec, 1067), "now"
-        return
-    if cur.peek_op("("):
-        spec.default, spec.default_kind = parse_enclosed_expression(cur), "expression"
-        return
-    call = _parse_default_call(cur)
-    if call:
+    elif call := _parse_default_call(cur):
         spec.default, spec.default_kind = call, "expression"
-        return
-    spec.default, spec.default_kind = parse_default_literal(cur), "literal"
+    else:
+        spec.default, spec.default_kind = parse_default_value(cur)
+
+
+def parse_default_value(cur: TokenCursor) -> tuple[str, str]:
+    """Parse NULL, a parenthesized expression or a literal. Return a column's `default` and `default_kind`."""
+    if cur.accept_word("NULL"):
+        return "", "null"
+    return (parse_enclosed_expression(cur), "expression") if cur.peek_op("(") else (_parse_literal(cur), "literal")
 
 
 def _parse_default_call(cur: TokenCursor) -> str:
     """Parse a default that is an unparenthesized function call, as in MariaDB's dumps. Return '' if there is none."""
     name, following = cur.peek(), cur.peek(1)
-    if name is None or name.kind != "word" or following is None or following.text != "(":
+    if name is None or name.kind != "word" or name.upper == "NULL" or following is None or following.text != "(":
         return ""
     start = cur.position
     cur.next()
@@ -343,7 +301,7 @@ def _parse_default_call(cur: TokenCursor) -> str:
     return call
 
 
-def parse_default_literal(cur: TokenCursor) -> str:
+def _parse_literal(cur: TokenCursor) -> str:
     """Parse a literal and return its SQL text, such as ``-1.5``, ``'a'`` or ``x'41'``. ``TRUE`` becomes ``1``."""
     sign = cur.accept_op("-", "+") or ""
     token = cur.next()
@@ -371,9 +329,7 @@ def quote_string(value: str) -> str:
 
 
 def _parse_current_timestamp(cur: TokenCursor, spec: ColumnSpec, errno: int) -> str:
-    word = cur.accept_any(*_NOW)
-    if word is None:
-        raise cur.syntax_error()
+    word = cur.expect_any(*_NOW)
     digits = 0
     if cur.accept_op("("):
         if not cur.peek_op(")"):

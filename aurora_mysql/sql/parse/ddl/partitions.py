@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, split_values
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.sql.parse.ddl.columns import parse_enclosed_list
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize
 from aurora_mysql.sql.parse.grammar.statements import check_expression, parse_enclosed_expression
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
@@ -44,7 +45,8 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
     count = cur.expect_integer() if cur.accept_word("PARTITIONS") else 0
     sub_method, sub_expression, sub_count = "", "", 0
     if cur.accept_word("SUBPARTITION", "BY"):
-        sub_method, sub_expression, sub_count = _parse_subpartition_by(cur)
+        sub_method, sub_expression = _parse_method(cur)
+        sub_count = cur.expect_integer() if cur.accept_word("SUBPARTITIONS") else 0
     partitions, values = _parse_definitions(cur, sub_count) if cur.peek_op("(") else ((), "")
     if sub_method and not sub_count:
         sub_count = max([1, *(len(partition.subpartitions) for partition in partitions)])
@@ -59,27 +61,17 @@ def parse_partition_by(cur: TokenCursor) -> Partitioning:
     )
 
 
-def _parse_subpartition_by(cur: TokenCursor) -> tuple[str, str, int]:
-    """Return the method, the expression and the number of subpartitions, which is 0 if it is not given."""
-    return *_parse_method(cur), cur.expect_integer() if cur.accept_word("SUBPARTITIONS") else 0
-
-
 def _parse_method(cur: TokenCursor) -> tuple[str, str]:
     linear = "LINEAR " if cur.accept_word("LINEAR") else ""
-    word = cur.accept_any("HASH", "KEY") or (None if linear else cur.accept_any("RANGE", "LIST"))
-    if word is None:
-        raise cur.syntax_error()
+    word = cur.expect_any("HASH", "KEY") if linear else cur.expect_any("HASH", "KEY", "RANGE", "LIST")
     if word == "KEY" and cur.accept_word("ALGORITHM"):
         cur.expect_op("=")
         cur.expect_integer()
     columns = " COLUMNS" if word in ("RANGE", "LIST") and cur.accept_word("COLUMNS") else ""
     if word != "KEY" and not columns:
         return f"{linear}{word}", parse_enclosed_expression(cur)
-    cur.expect_op("(")
-    start = cur.position
-    if columns or not cur.peek_op(")"):
-        cur.parse_list(cur.expect_ident)
-    cur.expect_op(")")
+    start = cur.position + 1
+    parse_enclosed_list(cur, cur.expect_ident, allow_empty=not columns)
     return f"{linear}{word}{columns}", cur.text_between(start, cur.position - 1)
 
 
@@ -138,10 +130,7 @@ def _parse_definition(cur: TokenCursor) -> tuple[Partition, str]:
     elif cur.accept_word("VALUES", "IN"):
         kind, values = "IN", _parse_values(cur)
     comment = _parse_options(cur, "")
-    subpartitions = []
-    if cur.accept_op("("):
-        subpartitions = cur.parse_list(lambda: _parse_subpartition(cur, comment))
-        cur.expect_op(")")
+    subpartitions = parse_enclosed_list(cur, lambda: _parse_subpartition(cur, comment)) if cur.peek_op("(") else []
     return Partition(name, values, comment, tuple(subpartitions)), kind
 
 

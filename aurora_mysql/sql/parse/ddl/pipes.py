@@ -36,9 +36,8 @@ def pipes_to_concat(sql: str, *, backslash_escapes: bool) -> str:
         if first is None or last is None:
             raise syntax_error(sql, token.start)
         if at not in continued:
-            space = (
-                " " if first and tokens[first - 1].end == tokens[first].start and _is_word(tokens[first - 1]) else ""
-            )
+            follows_word = first and tokens[first - 1].end == tokens[first].start and tokens[first - 1].kind == "word"
+            space = " " if follows_word else ""
             edits.append((tokens[first].start, tokens[first].start, f"{space}CONCAT("))
         edits.append((tokens[at - 1].end, tokens[at + 1].start, ", "))
         if operands.text(last + 1) == "||":
@@ -50,10 +49,6 @@ def pipes_to_concat(sql: str, *, backslash_escapes: bool) -> str:
         parts += [sql[done:start], text]
         done = end
     return "".join(parts) + sql[done:]
-
-
-def _is_word(token: Token) -> bool:
-    return token.kind == "word"
 
 
 class _Operands:

@@ -12,6 +12,7 @@ from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
+from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 
@@ -23,6 +24,8 @@ _WITHOUT_PARENTHESES = {
 }  # fmt: skip
 #: These words are types only after AS. Elsewhere they are common column names.
 _GEOMETRY_CASTS = GEOMETRY_TYPES | {"geometrycollection"}
+#: A parenthesis after one of these words doesn't belong to a call.
+_BEFORE_OPERAND = ("AND", "OR", "XOR", "NOT", "IN", "WHEN", "THEN", "ELSE")
 _CURRENT_TIMESTAMP = re.compile(r"(?i)CURRENT_TIMESTAMP\s*(\(\s*\d*\s*\))?")
 _INTRODUCER = re.compile(r"\A_\w+\s*(?=')")
 _COLUMN = re.compile(r"`((?:[^`]|``)+)`")
@@ -37,8 +40,7 @@ def rename_columns(expression: str, names: Mapping[str, str]) -> str:
     """Return the canonical `expression` with new column `names`, which are given by lower-case old name."""
     for token in reversed(tokenize(expression)):
         if token.kind == "ident" and token.value.lower() in names:
-            quoted = "`" + names[token.value.lower()].replace("`", "``") + "`"
-            expression = expression[: token.start] + quoted + expression[token.end :]
+            expression = expression[: token.start] + backtick(names[token.value.lower()]) + expression[token.end :]
     return expression
 
 
@@ -76,48 +78,35 @@ def canonicalize(expression: str, names: Mapping[str, str], unknown: Callable[[s
     for position, token in enumerate(tokens):
         following = tokens[position + 1] if position + 1 < len(tokens) else None
         is_call = following is not None and following.text == "("
-        text = token.text
+        text, before = token.text, tokens[position - 1].upper if position else ""
         if token.kind == "word" and token.upper == "ARRAY" and "array" not in names:
             raise misplaced_array_error()
-        if token.kind == "ident" and position and tokens[position - 1].text.upper() == "COLLATE":
+        if token.kind == "ident" and before == "COLLATE":
             text = token.value.lower()
-        elif token.kind == "string" and position and tokens[position - 1].text.upper() == "ESCAPE":
+        elif token.kind == "string" and before == "ESCAPE":
             text = _INTRODUCER.sub("", text)  # SHOW CREATE TABLE prints one, which earlier releases can't parse here.
-        elif position and tokens[position - 1].text.upper() == "AS" and text.lower() in _GEOMETRY_CASTS:
+        elif before == "AS" and text.lower() in _GEOMETRY_CASTS:
             text = text.lower()
         elif token.kind == "word" and text.lower() in _WITHOUT_PARENTHESES and not is_call:
             text = _WITHOUT_PARENTHESES[text.lower()] + "()"
         elif token.kind == "ident" or (token.kind == "word" and token.value.lower() in names and not is_call):
             if token.value.lower() not in names:
                 raise unknown(token.value)
-            text = "`" + names[token.value.lower()].replace("`", "``") + "`"
+            text = backtick(names[token.value.lower()])
         elif token.kind == "word":
-            if (
-                not is_call
-                and not KEYWORD.fullmatch(text)
-                and text[0].isalpha()
-                and not _is_charset_or_collation(tokens, position)
-            ):
+            is_syntax = is_call or KEYWORD.fullmatch(text) or before in ("COLLATE", "USING", "SET", "CHARSET")
+            if text[0].isalpha() and not is_syntax:
                 raise unknown(token.value)
             text = text.lower()
-        no_space = (
-            not out
-            or text in (")", ",", ".")
-            or out[-1] in ("(", ".")
-            or (text == "(" and _opens_call(tokens, position))
-        )
+        opens_call = text == "(" and tokens[position - 1].kind == "word" and before not in _BEFORE_OPERAND
+        no_space = not out or text in (")", ",", ".") or out[-1] in ("(", ".") or opens_call
         out += [text] if no_space else [" ", text]
     return "".join(out)
 
 
 def _strip_parentheses(tokens: list[Token]) -> list[Token]:
     """Remove the parentheses that enclose all of `tokens`."""
-    while len(tokens) > 2 and tokens[0].text == "(" and tokens[-1].text == ")":
-        depth = 0
-        for token in tokens[:-1]:
-            depth += {"(": 1, ")": -1}.get(token.text, 0) if token.kind == "op" else 0
-            if depth == 0:
-                return tokens
+    while len(tokens) > 2 and tokens[0].text == "(" and _find_closing(tokens, 0) == len(tokens) - 1:
         tokens = tokens[1:-1]
     return tokens
 
@@ -149,22 +138,3 @@ KEYWORD = re.compile(
     r"AT|ZONE|INT|"
     r"HOUR_(MINUTE|SECOND)|MINUTE_SECOND|(DAY|HOUR|MINUTE|SECOND)_MICROSECOND"
 )
-
-
-def _is_charset_or_collation(tokens: Sequence[Token], position: int) -> bool:
-    return position > 0 and tokens[position - 1].upper in ("COLLATE", "USING", "SET", "CHARSET")
-
-
-def _opens_call(tokens: Sequence[Token], position: int) -> bool:
-    """Return True if the parenthesis at `position` belongs to a function call."""
-    before = tokens[position - 1]
-    return before.kind == "word" and before.upper not in (
-        "AND",
-        "OR",
-        "XOR",
-        "NOT",
-        "IN",
-        "WHEN",
-        "THEN",
-        "ELSE",
-    )

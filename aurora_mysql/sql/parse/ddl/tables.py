@@ -2,8 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.parse.ddl.columns import parse_charset_name, parse_check, parse_column, parse_reference_action
+from aurora_mysql.sql.parse.ddl.columns import (
+    parse_charset_name,
+    parse_check,
+    parse_column,
+    parse_enclosed_list,
+    parse_reference_action,
+)
 from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, CheckSpec, ForeignKeySpec, KeySpec, TableSpec
 from aurora_mysql.sql.parse.ddl.partitions import parse_partition_by
 from aurora_mysql.sql.parse.grammar.statements import parse_enclosed_expression
@@ -22,22 +30,17 @@ def parse_create_table(cur: TokenCursor) -> TableSpec:
     if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
     database, name = cur.expect_name()
     spec = TableSpec(database, name, if_not_exists)
-    if cur.accept_word("LIKE"):
+    enclosed = following.upper if cur.peek_op("(") and (following := cur.peek(1)) else None
+    if cur.peek_word("LIKE") or enclosed == "LIKE":
+        cur.accept_op("(")
+        cur.expect_word("LIKE")
         spec.like = cur.expect_name()
+        if enclosed:
+            cur.expect_op(")")
         cur.expect_end()
         return spec
-    if cur.peek_op("(") and cur.peek(1) is not None:
-        following = cur.peek(1)
-        assert following is not None
-        if following.kind == "word" and following.upper == "LIKE":
-            cur.expect_op("(")
-            cur.expect_word("LIKE")
-            spec.like = cur.expect_name()
-            cur.expect_op(")")
-            cur.expect_end()
-            return spec
-        if not (following.kind == "word" and following.upper in ("SELECT", "WITH")):
-            _parse_definitions(cur, spec)
+    if enclosed not in (None, "SELECT", "WITH"):
+        parse_enclosed_list(cur, lambda: _parse_definition(cur, spec))
     parse_table_options(cur, spec.options)
     if cur.peek_word("PARTITION"):
         spec.partitioning = parse_partition_by(cur)
@@ -56,82 +59,57 @@ def parse_create_table(cur: TokenCursor) -> TableSpec:
 _MAX_COLUMNS = 4096
 
 
-def _parse_definitions(cur: TokenCursor, spec: TableSpec) -> None:
-    cur.expect_op("(")
-    while True:
-        if not parse_key_or_constraint(cur, spec.keys, spec.foreign_keys, spec.checks):
-            column = parse_column(cur, cur.expect_ident(), allow_position=False)
-            spec.columns.append(column)
+def _parse_definition(cur: TokenCursor, spec: TableSpec) -> None:
+    match parse_key_or_constraint(cur):
+        case KeySpec() as key:
+            spec.keys.append(key)
+        case ForeignKeySpec() as foreign_key:
+            spec.foreign_keys.append(replace(foreign_key, key_position=len(spec.keys)))
+        case CheckSpec() as check:
+            spec.checks.append(check)
+        case None:
+            spec.columns.append(parse_column(cur, cur.expect_ident(), allow_position=False))
             if len(spec.columns) > _MAX_COLUMNS:
                 raise mysql_error(1117)
-        if cur.accept_op(","):
-            continue
-        cur.expect_op(")")
-        return
 
 
-def parse_key_or_constraint(
-    cur: TokenCursor, keys: list[KeySpec], foreign_keys: list[ForeignKeySpec], checks: list[CheckSpec]
-) -> bool:
-    """Parse a key, foreign key or check into its list. Return False, consuming nothing, if a column follows."""
-    start = cur.position
-    name = ""
+def parse_key_or_constraint(cur: TokenCursor) -> KeySpec | ForeignKeySpec | CheckSpec | None:
+    """Parse a key, foreign key or check. Return None, consuming nothing, if a column follows."""
     constrained = cur.accept_word("CONSTRAINT")
-    if constrained and not cur.peek_any("PRIMARY", "UNIQUE", "FOREIGN", "CHECK"):
-        name = cur.expect_ident()
+    name = cur.expect_ident() if constrained and not cur.peek_any("PRIMARY", "UNIQUE", "FOREIGN", "CHECK") else ""
     if cur.accept_word("PRIMARY", "KEY"):
-        keys.append(_parse_key(cur, "PRIMARY", ""))
-    elif cur.accept_word("UNIQUE"):
-        cur.accept_any("KEY", "INDEX")
-        keys.append(_parse_key(cur, "UNIQUE", name))
-    elif cur.accept_word("FOREIGN", "KEY"):
-        foreign_keys.append(_parse_foreign_key(cur, name))
-        foreign_keys[-1].key_position = len(keys)
-    elif cur.peek_word("CHECK"):
-        checks.append(parse_check(cur, name))
-    elif constrained:
-        raise cur.syntax_error()
-    elif kind := cur.accept_any("FULLTEXT", "SPATIAL"):
-        cur.accept_any("KEY", "INDEX")
-        keys.append(_parse_key(cur, kind, ""))
-    elif cur.accept_any("KEY", "INDEX"):
-        keys.append(_parse_key(cur, "KEY", ""))
-    else:
-        cur.position = start
-        return False
-    return True
+        return _parse_key(cur, "PRIMARY", "")
+    if cur.accept_word("FOREIGN", "KEY"):
+        return _parse_foreign_key(cur, name)
+    if cur.peek_word("CHECK"):
+        return parse_check(cur, name)
+    kind = cur.expect_any("UNIQUE") if constrained else cur.accept_any("UNIQUE", "FULLTEXT", "SPATIAL")
+    return _parse_key(cur, kind or "KEY", name) if cur.accept_any("KEY", "INDEX") or kind else None
 
 
 def _parse_key(cur: TokenCursor, kind: str, constraint: str) -> KeySpec:
-    name = constraint
-    if not cur.peek_op("(") and not cur.peek_word("USING"):
-        name = cur.expect_ident()
+    name = constraint if cur.peek_op("(") or cur.peek_word("USING") else cur.expect_ident()
     _skip_index_type(cur)
     return parse_key_parts(cur, kind, name)
 
 
 def _skip_index_type(cur: TokenCursor) -> None:
-    if cur.accept_any("USING", "TYPE") and cur.accept_any("BTREE", "HASH", "RTREE") is None:
-        raise cur.syntax_error()
+    if cur.accept_any("USING", "TYPE"):
+        cur.expect_any("BTREE", "HASH", "RTREE")
+
+
+def _parse_key_part(cur: TokenCursor) -> tuple[str, int | None, bool]:
+    functional, length = cur.peek_op("("), None
+    column = EXPRESSION_PREFIX + parse_enclosed_expression(cur) if functional else cur.expect_ident()
+    if not functional and cur.accept_op("("):
+        length = cur.expect_integer()
+        cur.expect_op(")")
+    return column, length, cur.accept_any("ASC", "DESC") == "DESC"
 
 
 def parse_key_parts(cur: TokenCursor, kind: str, name: str) -> KeySpec:
     """Parse ``(col [(n)] | (expr) [ASC|DESC], ...) options``."""
-    cur.expect_op("(")
-    parts: list[tuple[str, int | None, bool]] = []
-    while True:
-        functional = cur.peek_op("(")
-        column = EXPRESSION_PREFIX + parse_enclosed_expression(cur) if functional else cur.expect_ident()
-        length = None
-        if not functional and cur.accept_op("("):
-            length = cur.expect_integer()
-            cur.expect_op(")")
-        descending = cur.accept_any("ASC", "DESC") == "DESC"
-        parts.append((column, length, descending))
-        if not cur.accept_op(","):
-            break
-    cur.expect_op(")")
-    key = KeySpec(kind, name, parts)
+    key = KeySpec(kind, name, parse_enclosed_list(cur, lambda: _parse_key_part(cur)))
     while True:
         if cur.peek_any("USING", "TYPE"):
             _skip_index_type(cur)
@@ -147,27 +125,19 @@ def parse_key_parts(cur: TokenCursor, kind: str, name: str) -> KeySpec:
             key.parser = "ngram"
         elif (word := cur.accept_any("ENGINE_ATTRIBUTE", "SECONDARY_ENGINE_ATTRIBUTE")) is not None:
             raise unsupported(word)
-        elif cur.accept_word("VISIBLE"):
-            key.visible = True
-        elif cur.accept_word("INVISIBLE"):
-            key.visible = False
+        elif word := cur.accept_any("VISIBLE", "INVISIBLE"):
+            key.visible = word == "VISIBLE"
         else:
             return key
 
 
-def _parse_names(cur: TokenCursor) -> list[str]:
-    cur.expect_op("(")
-    names = cur.parse_list(cur.expect_ident)
-    cur.expect_op(")")
-    return names
-
-
 def _parse_foreign_key(cur: TokenCursor, name: str) -> ForeignKeySpec:
     index_name = "" if cur.peek_op("(") else cur.expect_ident()
-    columns = _parse_names(cur)
+    columns = parse_enclosed_list(cur, cur.expect_ident)
     cur.expect_word("REFERENCES")
     database, table = cur.expect_name()
-    spec = ForeignKeySpec(name, index_name, columns, database, table, _parse_names(cur) if cur.peek_op("(") else [])
+    referenced = parse_enclosed_list(cur, cur.expect_ident) if cur.peek_op("(") else []
+    spec = ForeignKeySpec(name, index_name, columns, database, table, referenced)
     if cur.accept_word("MATCH"):
         cur.expect_any("FULL", "PARTIAL", "SIMPLE")
     while cur.accept_word("ON"):

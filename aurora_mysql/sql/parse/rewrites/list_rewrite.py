@@ -53,13 +53,10 @@ def collapse_lists(statement: Statement, end: int | None = None) -> tuple[list[s
 
 
 def may_have_lists(statement: Statement) -> bool:
-    """Return True if the statement is long enough to contain a run, or already has a list parameter."""
-    return len(statement.tokens) >= 2 * LIST_THRESHOLD or _has_lists(statement)
-
-
-def _has_lists(statement: Statement) -> bool:
-    """Return True if the tokenizer produced a list parameter (see `tokens/literal_lists.py`)."""
-    return any([kind[0] == "*" for kind, _ in statement.literals.values()])
+    """Return True if the statement is long enough to contain a run, or the tokenizer has produced a list parameter."""
+    return len(statement.tokens) >= 2 * LIST_THRESHOLD or any(
+        [kind[0] == "*" for kind, _ in statement.literals.values()]
+    )
 
 
 class TokenRewriter:
@@ -191,14 +188,7 @@ class _ListCollapser:
         if count < LIST_THRESHOLD or end >= len(tokens) or tokens[end].upper() not in ("ELSE", "END"):
             return end
         keys, results = (self._build_lists(begin, stride, [slot], count) for slot in slots)
-        return self._case_of_lists(index, end, unit.columns[0], keys, results)
-
-    def _case_of_lists(
-        self, index: int, end: int, column: Sequence[str], keys: Sequence[Replacement], results: Sequence[Replacement]
-    ) -> int:
-        """Replace the CASE at `index`, whose ELSE or END is at `end`."""
-        tokens = self._tokens
-        replacement = [CASE_OF_LIST, "(", *column, ",", *keys, ",", *results, ","]
+        replacement = [CASE_OF_LIST, "(", *unit.columns[0], ",", *keys, ",", *results, ","]
         if tokens[end].upper() == "END":
             self._rewriter.replace(index, end + 1, [*replacement, "NULL", ")"])
             return end + 1

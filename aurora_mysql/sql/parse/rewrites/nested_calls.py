@@ -139,14 +139,10 @@ class _Folder:
             return 0
         count = max_count
         for index in range(begin, begin + stride):
-            indexes = range(index, min(index + count * stride, len(tokens)), stride)
-            shapes: list[object]
-            if index in literals:
-                shapes = [_token_shape(literals, tokens, position) for position in indexes]
-            elif tokens[index] in _BETWEEN_LITERALS or index == begin + stride - 1:
-                shapes = [tokens[position] for position in indexes]
-            else:
+            if index not in literals and tokens[index] not in _BETWEEN_LITERALS and index != begin + stride - 1:
                 return 0
+            indexes = range(index, min(index + count * stride, len(tokens)), stride)
+            shapes = [_token_shape(literals, tokens, position) for position in indexes]
             count = next((number for number, shape in enumerate(shapes) if shape != shapes[0]), len(shapes))
         return count
 
