@@ -26,7 +26,6 @@ _BIGINT_CHARS = 21
 _DEFAULT_CHARS = 255
 #: The length of a string that is bound to a prepared statement.
 _BOUND_CHARS = 16_383
-_INTEGER_DIGITS = {"tinyint": 3, "smallint": 5, "mediumint": 8, "int": 10, "year": 4}
 _TEMPORAL_DIGITS = {"date": 8, "time": 7, "datetime": 14}
 
 
@@ -197,7 +196,7 @@ class Lengths:
             return self._integer_digits(operands[0]) + carry + scale
         if t.integral and t.declared is not None:
             bits = t.declared.length if t.kind == "bit" else None
-            return bits or _INTEGER_DIGITS.get(t.declared.name, 20 if t.declared.unsigned else 19)
+            return bits or types.INTEGER_DIGITS.get(t.declared.name, 20 if t.declared.unsigned else 19)
         return types.decimal_digits(t)[0] + scale
 
     def _integer_digits(self, e: TrimmedItem) -> int:

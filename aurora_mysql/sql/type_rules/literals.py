@@ -11,7 +11,7 @@ from typing import Any
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.text_format import format_time
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
-from aurora_mysql.catalog.values.zero_date import REAL_DATE, ZERO_DATETIME, DateRules, ZeroDate
+from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME, DateRules
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
@@ -57,35 +57,6 @@ def number_warning(value: Value) -> str:
     return f"Truncated incorrect DOUBLE value: '{value[:128]}'"
 
 
-def literal_datetime(value: Value, rules: DateRules = REAL_DATE, tz: dt.tzinfo | None = None) -> Value:
-    """Parse a literal that is compared with a DATETIME, converting an offset to `tz`. Raises 1525 if invalid."""
-    timestamp, _ = read_moment(str(value), rules, tz)
-    if timestamp is None:
-        raise mysql_error(1525, "DATETIME", value)
-    return timestamp
-
-
-def literal_date(value: Value, rules: DateRules = REAL_DATE) -> Value:
-    """Parse a literal that is compared with a DATE. As in MySQL, its time of day counts but its offset does not.
-
-    Raises 1525 if `rules` reject the date.
-    """
-    timestamp, _ = read_moment(str(value), rules)
-    if timestamp is None:
-        raise mysql_error(1525, "DATE", value)
-    if isinstance(timestamp, ZeroDate):
-        return timestamp
-    return timestamp.date() if timestamp.time() == dt.time(0) else timestamp
-
-
-def literal_time(value: Value, tz: dt.tzinfo | None = None) -> Value:
-    """Read a literal that is compared with a TIME, converting an offset to `tz`. Raises 1525."""
-    parsed = parse_time(str(value), tz)
-    if parsed is None:
-        raise mysql_error(1525, "TIME", value)
-    return parsed
-
-
 @dataclass(frozen=True, slots=True)
 class TemporalLiteral:
     """The rules for a string literal that is compared with a value of `kind`: "date", "datetime" or "time".
@@ -101,10 +72,17 @@ class TemporalLiteral:
     is_placeholder: bool = False
 
     def parse(self, value: Value) -> Value:
-        """Return the literal's value. Raises 1525 if it is invalid."""
-        if self.kind == "date":
-            return literal_date(value, self.rules)
-        return literal_time(value, self.tz) if self.kind == "time" else literal_datetime(value, self.rules, self.tz)
+        """Return the literal's value, with an offset converted to `tz`. Raises 1525 if it is invalid.
+
+        As in MySQL, beside a DATE its time of day counts but its offset does not.
+        """
+        tz = None if self.kind == "date" else self.tz
+        parsed = parse_time(str(value), tz) if self.kind == "time" else read_moment(str(value), self.rules, tz)[0]
+        if parsed is None:
+            raise mysql_error(1525, self.kind.upper(), value)
+        if self.kind == "date" and isinstance(parsed, dt.datetime) and parsed.time() == dt.time(0):
+            return parsed.date()
+        return parsed
 
     def convert(self, value: Value) -> Value:
         """Return the literal's value, or the value that an invalid literal counts as. Raises 1525."""

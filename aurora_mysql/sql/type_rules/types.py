@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from functools import reduce
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import ColumnType
@@ -17,6 +18,8 @@ INTEGRAL = frozenset({"bool", "int", "uint", "bit"})
 TEMPORAL = frozenset({"date", "datetime", "time"})
 MAX_DIGITS = 38
 MAX_SCALE = 30
+#: The digits of the integer types that are shorter than a BIGINT.
+INTEGER_DIGITS = {"tinyint": 3, "smallint": 5, "mediumint": 8, "int": 10, "year": 4}
 #: Results with at most this many decimals are computed in 128 bits however many integer digits their type has, because
 #: values rarely use them all.
 _FEW_DECIMALS = 6
@@ -173,13 +176,11 @@ def from_column_type(column_type: ColumnType) -> SqlType:
         return SqlType("uint" if column_type.unsigned else "int", declared=column_type)
     if name == "year":
         return SqlType("int", declared=column_type)
-    if name == "bit":
-        return SqlType("bit", declared=column_type)
     if name == "decimal":
         precision = column_type.length if column_type.length is not None else 10
         kind = "wide" if precision > MAX_DIGITS else "decimal"
         return SqlType(kind, precision, column_type.scale or 0, declared=column_type)
-    if name in ("double", "float"):
+    if name in ("bit", "double", "float", "json"):
         return SqlType(name, declared=column_type)
     if name == "date":
         return SqlType("date", declared=column_type, zero=1)
@@ -187,8 +188,6 @@ def from_column_type(column_type: ColumnType) -> SqlType:
         return SqlType("datetime", scale=column_type.scale or 0, declared=column_type, zero=1)
     if name == "time":
         return SqlType("time", scale=column_type.scale or 0, declared=column_type)
-    if name == "json":
-        return SqlType("json", declared=column_type)
     if "blob" in name or "binary" in name or name in GEOMETRY_TYPES:
         return SqlType("binary", declared=column_type)
     return SqlType("string", collation=column_type.collation, declared=column_type)
@@ -200,13 +199,8 @@ def decimal_digits(t: SqlType) -> tuple[int, int]:
         return t.precision - t.scale, t.scale
     if t.kind == "bool":
         return 1, 0
-    if t.declared is not None:
-        digits = {"tinyint": 3, "smallint": 5, "mediumint": 8, "int": 10, "year": 4}.get(t.declared.name)
-        if digits is not None:
-            return digits, 0
-    if t.precision:
-        return t.precision, 0
-    return 20 if t.kind in ("uint", "bit") else 19, 0
+    declared = None if t.declared is None else INTEGER_DIGITS.get(t.declared.name)
+    return declared or t.precision or (20 if t.kind in ("uint", "bit") else 19), 0
 
 
 #: Every number with this many digits fits a BIGINT.
@@ -223,16 +217,10 @@ def unify(types: list[SqlType]) -> SqlType:
     if not non_null:
         return NULL
     kinds = {t.kind for t in non_null}
-    if len(kinds) == 1:
+    if len(kinds) == 1 and kinds.isdisjoint(("wide", "decimal", "string")):
         first = non_null[0]
         if first.kind == "bool":
             return SqlType("int", precision=1)  # A document gets 1 or 0 from such a branch, not true or false.
-        if first.kind == "wide":
-            return _unify_wide(non_null)
-        if first.kind == "decimal":
-            return _unify_decimals(non_null)
-        if first.kind == "string":
-            return _unify_strings(non_null)
         if first.temporal:
             widest = max(non_null, key=lambda t: t.scale)
             # A TIMESTAMP must stay one, because a table that is created from it follows the session's time zone.
@@ -250,17 +238,13 @@ def unify(types: list[SqlType]) -> SqlType:
     if kinds <= NUMERIC:
         if kinds & {"double", "float"}:
             return _unify_doubles(non_null)
-        if "wide" in kinds:
-            return _unify_wide(non_null)
         exceeds_signed = any(t.kind == "uint" and decimal_digits(t)[0] > _SIGNED_DIGITS for t in non_null)
-        if "decimal" in kinds or ("int" in kinds and exceeds_signed):
+        if kinds & {"decimal", "wide"} or ("int" in kinds and exceeds_signed):
             return _unify_decimals(non_null)
-        if kinds & {"uint", "bit"}:
-            return UINT if "int" not in kinds else INT
-        return INT
+        return INT if "int" in kinds else UINT
     if kinds <= {"date", "datetime"} or kinds <= {"datetime", "time"} or kinds <= {"date", "time"}:
         return SqlType("datetime", scale=max(t.scale for t in non_null), zero=max(t.zero for t in non_null))
-    if kinds <= {"binary", "string"} or "binary" in kinds:
+    if "binary" in kinds:
         return BINARY
     return _unify_strings([t for t in map(text_if_json, non_null) if t.kind == "string"])
 
@@ -272,17 +256,12 @@ def text_if_json(t: SqlType) -> SqlType:
 
 def _unify_strings(non_null: list[SqlType]) -> SqlType:
     """Return the common string type. Branches without a collation are literals and don't affect it."""
-    merged: tuple[str, int] | None = None
-    for t in non_null:
-        if t.collation:
-            current = (t.collation, 1 if t.conflict else 4 if t.coercible else 2)
-            merged = current if merged is None else merge_collations(merged, current)
+    collations = [(t.collation, 1 if t.conflict else 4 if t.coercible else 2) for t in non_null if t.collation]
     irregular = any(t.irregular for t in non_null)
-    if merged is None:
+    if not collations:
         return SqlType("string", irregular=irregular, literal_charset=non_null[0].literal_charset if non_null else None)
-    return SqlType(
-        "string", collation=merged[0], conflict=merged[1] == 1, coercible=merged[1] == 4, irregular=irregular
-    )
+    collation, level = reduce(merge_collations, collations)
+    return SqlType("string", collation=collation, conflict=level == 1, coercible=level == 4, irregular=irregular)
 
 
 #: A character set is converted to one of higher rank. The legacy character sets have rank 1, and don't mix.
@@ -308,9 +287,10 @@ def _unify_decimals(non_null: list[SqlType]) -> SqlType:
     int_digits = max(decimal_digits(t)[0] for t in non_null)
     display_scale = max(t.decimals if t.kind == "decimal" else decimal_digits(t)[1] for t in non_null)
     full_scale = max(decimal_digits(t)[1] for t in non_null)
-    if full_scale > display_scale and int_digits + full_scale <= MAX_DIGITS:
+    has_wide = any(t.kind == "wide" for t in non_null)
+    if not has_wide and full_scale > display_scale and int_digits + full_scale <= MAX_DIGITS:
         return SqlType("decimal", int_digits + full_scale, full_scale, display_scale=display_scale)
-    if must_be_wide(int_digits, display_scale):
+    if has_wide or must_be_wide(int_digits, display_scale):
         return SqlType("wide", min(int_digits + display_scale, 65), display_scale)
     return decimal(int_digits + display_scale, display_scale)
 
@@ -332,37 +312,23 @@ def computed_double(operands: list[SqlType], more: int = 0) -> SqlType:
     return DOUBLE if t == DOUBLE else fixed_double(t.scale + more)
 
 
-def _unify_wide(non_null: list[SqlType]) -> SqlType:
-    int_digits = max(decimal_digits(t)[0] for t in non_null)
-    scale = max(t.decimals if t.kind == "decimal" else decimal_digits(t)[1] for t in non_null)
-    return SqlType("wide", min(int_digits + scale, 65), scale)
+_DUCKDB_TYPES = {
+    "bool": "BOOLEAN",
+    "int": "BIGINT",
+    "uint": "UBIGINT",
+    "bit": "UBIGINT",
+    "wide": "BIGNUM",
+    "double": "DOUBLE",
+    "float": "FLOAT",
+    "binary": "BLOB",
+    "date": "DATE",
+    "datetime": "TIMESTAMP",
+    "time": "INTERVAL",
+}
 
 
 def duckdb_type(t: SqlType) -> str:
-    match t.kind:
-        case "bool":
-            return "BOOLEAN"
-        case "int":
-            return "BIGINT"
-        case "uint" | "bit":
-            return "UBIGINT"
-        case "decimal":
-            return f"DECIMAL({t.precision},{t.scale})"
-        case "wide":
-            return "BIGNUM"
-        case "double":
-            return "DOUBLE"
-        case "float":
-            return "FLOAT"
-        case "binary":
-            return "BLOB"
-        case "date":
-            return "DATE"
-        case "datetime":
-            return "TIMESTAMP"
-        case "time":
-            return "INTERVAL"
-    return "VARCHAR"
+    return f"DECIMAL({t.precision},{t.scale})" if t.kind == "decimal" else _DUCKDB_TYPES.get(t.kind, "VARCHAR")
 
 
 def result_type(t: SqlType) -> ColumnType:
@@ -373,20 +339,16 @@ def result_type(t: SqlType) -> ColumnType:
             return ColumnType("varchar", length=255, charset="utf8mb4", collation=t.collation or "utf8mb4_0900_ai_ci")
         case "bool":
             return ColumnType("int")
-        case "int":
-            return ColumnType("bigint")
-        case "uint":
-            return ColumnType("bigint", unsigned=True)
+        case "int" | "uint":
+            return ColumnType("bigint", unsigned=t.kind == "uint")
         case "bit":
             return ColumnType("bit", length=64)
         case "decimal" | "wide":
             return ColumnType("decimal", length=t.precision, scale=t.scale)
-        case "double" | "float":
+        case "double" | "float" | "datetime" | "time":
             return ColumnType(t.kind, scale=t.scale or None)
         case "binary":
             return ColumnType("varbinary", length=255)
-        case "datetime" | "time":
-            return ColumnType(t.kind, scale=t.scale or None)
     return ColumnType(t.kind)
 
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from aurora_mysql.sql.context.variables.read_only_variables import parse_default
-
 _MAX_SIGNED = 2**63 - 1
 
 
@@ -23,7 +21,8 @@ def parse_table(table: str) -> dict[str, dict[str, Any]]:
         elif allowed:
             variables[name] = {"default": default, "choices": tuple(allowed.split(","))}
         else:
-            variables[name] = {"default": parse_default(default)}
+            value = int(default) if default.isdigit() else {"ON": True, "OFF": False}.get(default, default)
+            variables[name] = {"default": value}
     return variables
 
 

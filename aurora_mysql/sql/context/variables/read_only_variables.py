@@ -5,7 +5,9 @@ Each has this server's real value, or MySQL 8.0's default if the feature does no
 
 from __future__ import annotations
 
-_TABLE = """
+from aurora_mysql.sql.context.variables.group_variables import parse_table
+
+FIXED = parse_table("""
     admin_port 33062
     basedir /
     bind_address *
@@ -41,17 +43,4 @@ _TABLE = """
     ssl_key
     thread_handling one-thread-per-connection
     tmpdir /tmp
-"""
-
-
-def parse_default(text: str) -> bool | int | str:
-    if text in ("ON", "OFF"):
-        return text == "ON"
-    return int(text) if text.isdigit() else text
-
-
-#: name -> value; global and read-only.
-FIXED: dict[str, bool | int | str] = {
-    name: parse_default(value)
-    for name, _, value in (line.strip().partition(" ") for line in _TABLE.strip().splitlines())
-}
+""")

@@ -106,8 +106,6 @@ VARIABLES: dict[str, Variable] = {
     "binlog_row_metadata": Variable(APPLIED, "MINIMAL", "global", choices=("MINIMAL", "FULL")),
     "binlog_expire_logs_seconds": _number(APPLIED, 30 * 86_400, 0, 2**32 - 1, "global"),
     "max_binlog_size": _number(APPLIED, 128 << 20, 4096, 1 << 30, "global"),
-    "log_replica_updates": _fixed(True),
-    "log_slave_updates": _fixed(True),
     # identity
     "version": _fixed(SERVER_VERSION),
     "version_comment": _fixed(f"aurora-mysql {__version__}"),
@@ -375,5 +373,5 @@ HINTABLE = frozenset(
      "sql_select_limit", "time_zone", "timestamp", "tmp_table_size", "unique_checks", "updatable_views_with_limit",
      "use_secondary_engine", "windowing_use_high_precision")
 )  # fmt: skip
-VARIABLES |= {name: _fixed(value) for name, value in FIXED.items()}
+VARIABLES |= {name: _fixed(**fields) for name, fields in FIXED.items()}
 VARIABLES |= define_static(HARMLESS, TUNING) | define_static(Effect.DEFAULT_ONLY, UNCHANGEABLE)

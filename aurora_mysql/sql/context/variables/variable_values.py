@@ -102,11 +102,9 @@ def _choice(name: str, choices: tuple[str, ...], value: Value) -> str:
 
 
 def _sql_mode(value: Value) -> str:
-    if isinstance(value, int):
-        if value:
-            raise mysql_error(1231, "sql_mode", value)
-        return ""
-    return str(parse_sql_mode(str(value)))
+    if isinstance(value, int) and value:
+        raise mysql_error(1231, "sql_mode", value)
+    return "" if isinstance(value, int) else str(parse_sql_mode(str(value)))
 
 
 def _locale(name: str, value: Value) -> str:

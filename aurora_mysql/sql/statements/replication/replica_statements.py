@@ -11,6 +11,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.replica_control import ReplicaControl, Until
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.ddl.columns import parse_enclosed_list
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.replication.replica_changes import (
@@ -37,10 +38,7 @@ def _parse_seconds(cur: TokenCursor) -> float:
 
 
 def _parse_items(parse_item: _Parser, cur: TokenCursor) -> tuple[Any, ...]:
-    cur.expect_op("(")
-    items = [] if cur.peek_op(")") else cur.parse_list(lambda: parse_item(cur))
-    cur.expect_op(")")
-    return tuple(items)
+    return tuple(parse_enclosed_list(cur, lambda: parse_item(cur), allow_empty=True))
 
 
 _TEXT_OPTIONS = (

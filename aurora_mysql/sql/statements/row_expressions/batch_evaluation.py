@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import ColumnType, Table
+from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
@@ -20,17 +21,7 @@ from aurora_mysql.sql.statements.select.side_effects import impure_functions
 from aurora_mysql.sql.statements.select.stateful_plan import StatefulPlan
 
 #: Types whose values are represented identically in a table and in a query's input relation.
-_BATCHABLE_TYPES = INTEGER_TYPES | {
-    "char",
-    "varchar",
-    "tinytext",
-    "text",
-    "mediumtext",
-    "longtext",
-    "double",
-    "date",
-    "datetime",
-}
+_BATCHABLE_TYPES = INTEGER_TYPES | (CHARACTER_TYPES - {"enum", "set"}) | {"double", "date", "datetime"}
 #: Name of the row number column. The trailing space keeps it distinct from user columns.
 _ROW_NUMBER = "row number "
 

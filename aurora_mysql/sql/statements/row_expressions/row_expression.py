@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 import duckdb
@@ -28,7 +28,7 @@ from aurora_mysql.sql.functions.column_coercion import of_column
 from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
-from aurora_mysql.sql.parse.fingerprint import literal_key, measure_literal
+from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import ResultSet, Value
@@ -113,8 +113,10 @@ class RowExpression:
 
     @cached_property
     def reads(self) -> tuple[int, ...]:
-        """The positions of the columns that the expression reads."""
-        return find_column_positions(self.node, self._table)
+        """The positions of the columns that the expression reads. Non-columns such as CURRENT_DATE are skipped."""
+        columns = [one for one in list_nodes(self.node) if isinstance(one, exp.Column) and not is_bare_call(one)]
+        names, positions = {column.name.lower() for column in columns}, self._table.position
+        return tuple(positions[name] for name in names if name in positions)
 
     @property
     def is_column(self) -> bool:
@@ -165,25 +167,16 @@ class RowExpression:
 
     async def evaluate_many(self, rows: Sequence[Row], ctx: SessionContext, tx: Transaction) -> list[Value]:
         """Evaluate for each row, with one DuckDB query for all fallbacks. Parameters and `:=` are not allowed."""
-        time_slice, results = TimeSlice(ctx), list[Value]()
-        fallbacks: list[int] = []
-        for number, row in enumerate(rows):
-            if time_slice.is_over():
-                await time_slice.yield_now()
-            value = None
-            try:
-                if self.fast is None:
-                    fallbacks.append(number)
-                else:
-                    value = self.fast(row, (), ctx)
-            except RestartInDuckDB:
-                fallbacks.append(number)
-            results.append(value)
-        if fallbacks:
-            for number, (value,) in zip(
-                fallbacks, await evaluate_all_in_duckdb([self], [rows[n] for n in fallbacks], ctx, tx), strict=True
-            ):
-                results[number] = value
+        time_slice, values = TimeSlice(ctx), dict[int, Value]()
+        if self.fast is not None:
+            for number, row in enumerate(rows):
+                if time_slice.is_over():
+                    await time_slice.yield_now()
+                with contextlib.suppress(RestartInDuckDB):
+                    values[number] = self.fast(row, (), ctx)
+        fallbacks = [row for number, row in enumerate(rows) if number not in values]
+        computed = iter(await evaluate_all_in_duckdb([self], fallbacks, ctx, tx))
+        results = [values[number] if number in values else next(computed)[0] for number in range(len(rows))]
         if self.sets_insert_id:
             for value in results:
                 set_last_insert_id(ctx, value)
@@ -215,10 +208,8 @@ class _Variants:
     def __init__(self, node: exp.Expression, table: Table, plan_ctx: PlanContext, first: CompiledExpression) -> None:
         self._node, self._table, self._services = node, table, plan_ctx.services
         self._pinned, self._sized = sorted(first.pinned), sorted(first.sized - first.pinned)
+        self._make_key = partial(make_variant_key, self._pinned, self._sized)
         self._programs: dict[Hashable, CompiledExpression | None] = {self._make_key(plan_ctx.params): first}
-
-    def _make_key(self, params: Sequence[Value]) -> Hashable:
-        return *[literal_key(params[at]) for at in self._pinned], *[measure_literal(params[at]) for at in self._sized]
 
     def choose(self, params: Sequence[Value], ctx: SessionContext) -> CompiledExpression:
         """Return the program for these literals. Raises RestartInDuckDB if there is none."""
@@ -278,7 +269,9 @@ async def evaluate_all_in_duckdb(
 
 def _build_query(node: exp.Expression, table: Table, row: Sequence[Any], ctx: SessionContext) -> exp.Select:
     """Build a query that evaluates `node` over one row of `table`, with its literals inline."""
-    query = exp.Select(expressions=[exp.alias_(_inline_literals(node), "v")])
+    for literal in node.walk():
+        literal.meta.pop("param", None)
+    query = exp.Select(expressions=[exp.alias_(node, "v")])
     used = {c.name.lower() for c in node.find_all(exp.Column)}
     columns = [(c, v) for c, v in zip(table.columns, row, strict=False) if c.name.lower() in used]
     if columns:
@@ -295,12 +288,6 @@ def _make_nested_context(plan_ctx: PlanContext) -> PlanContext:
     )
 
 
-def find_column_positions(node: exp.Expression, table: Table) -> tuple[int, ...]:
-    """Return the positions of the columns that `node` reads. Non-columns such as CURRENT_DATE are skipped."""
-    names = {one.name.lower() for one in list_nodes(node) if isinstance(one, exp.Column) and not is_bare_call(one)}
-    return tuple(table.position[name] for name in names if name in table.position)
-
-
 def unwrap_last_insert_id(node: exp.Expression) -> tuple[exp.Expression, bool]:
     """Return (x, True) for ``LAST_INSERT_ID(x)``, otherwise (node, False)."""
     if isinstance(node, exp.Paren):
@@ -313,9 +300,3 @@ def unwrap_last_insert_id(node: exp.Expression) -> tuple[exp.Expression, bool]:
 def set_last_insert_id(ctx: SessionContext, value: Value) -> None:
     """Apply the side effect of ``LAST_INSERT_ID(value)``."""
     store_insert_id(ctx, int(value or 0))
-
-
-def _inline_literals(node: exp.Expression) -> exp.Expression:
-    for literal in node.walk():
-        literal.meta.pop("param", None)
-    return node

@@ -45,7 +45,8 @@ class TableDescription:
         self._postpones = ctx.postponed_keys is not None
         self.normalizers: list[Callable[[Row], Key]] = []
         self.searches: list[Search | Index] = []
-        table, initial = writer.table, writer.list_initial_values(ctx.settings)
+        table = writer.table
+        initial = [writer.get_initial_value(column, ctx.settings) for column in writer.columns]
         self.children = () if table.temporary else list_children(catalog, ctx, table)
         indexed = {name.lower() for index in table.indexes for name in index.columns}
         auto = None if writer.auto is None else [writer.auto_position, max_auto_increment(writer.auto)]
@@ -165,7 +166,11 @@ class TableDescription:
         is_alike = is_alike and not any(
             has_old_keys(table) and one.collation for one in types[0] for table, _ in (parent, child)
         )
-        search = partial(_find_by_columns, *other, key_collations(*parent))
+        collations = key_collations(*parent)
+
+        def search(tx: Transaction, values: Row) -> Awaitable[list[Row]]:
+            return find_by_columns(tx, *other, values, collations)
+
         return {
             "name": key.name,
             "other": self._describe_identity(other[0]),
@@ -201,12 +206,6 @@ def _has_native_keys(table: Table, positions: Sequence[int]) -> bool:
     columns = [table.columns[at] for at in positions]
     keyed = filter(needs_collation_key, columns)
     return all(not is_wide(one.type) and key_collation(table, one) == one.type.collation for one in keyed)
-
-
-async def _find_by_columns(
-    table: Table, names: Sequence[str], collations: Sequence[str | None], tx: Transaction, values: Row
-) -> list[Row]:
-    return await find_by_columns(tx, table, names, values, collations)
 
 
 async def _find_by_element(table: Table, position: int, tx: Transaction, values: Row) -> Sequence[Row]:

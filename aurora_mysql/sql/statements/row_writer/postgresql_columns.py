@@ -32,19 +32,12 @@ def list_conditions(table: Table, catalog: Catalog) -> Iterator[tuple[str, str]]
             yield name, f"char_length({value}) <= {int(declared.base_name[18:-1])}"
 
 
-def is_domain(column: Column) -> bool:
-    return column.postgresql is not None and column.postgresql.base_name not in (column.postgresql.type_name, "enum")
-
-
 def refuse_unchecked(columns: Iterable[Column]) -> None:
     """Raise 1235 for a column whose values only PostgreSQL can validate."""
     for column in columns:
         if (declared := column.postgresql) is None or not declared.type_name:
             continue
         kind = declared.base_name.partition("(")[0]
-        if (
-            is_domain(column)
-            or declared.base_name.endswith("]")
-            or not (kind in _WRITABLE or kind.startswith("timestamp "))
-        ):
+        is_domain = declared.base_name not in (declared.type_name, "enum")
+        if is_domain or declared.base_name.endswith("]") or not (kind in _WRITABLE or kind.startswith("timestamp ")):
             raise mysql_error(1235, f"writing the column {column.name} of PostgreSQL type {declared.type_name}")

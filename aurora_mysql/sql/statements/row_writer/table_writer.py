@@ -68,11 +68,6 @@ class TableWriter:
         self.unique = table.unique_indexes
         #: The indexes whose values the row writer claims, in the order of their numbers.
         self.claimed = (*self.unique, *(index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED))
-        self._positions = {
-            i.name: [table.position[c.lower()] for c in i.columns]
-            for i in (*table.indexes, *self.unique)
-            if i.declared_unique
-        }
         #: Keyed by (settings, lenient).
         self._converters: dict[tuple[SessionSettings, bool], list[Converter]] = {}
         self._normalizers: dict[str, Callable[[Sequence[Value]], Key]] = {}
@@ -119,11 +114,8 @@ class TableWriter:
             child.related, self._children[table_id] = self.related, child
         return self._children[table_id]
 
-    def list_initial_values(self, settings: SessionSettings) -> list[tuple[Value, bool]]:
-        """Return the stored value that each column has before it is assigned, and whether that is its default."""
-        return [self._get_initial_value(column, settings) for column in self.columns]
-
-    def _get_initial_value(self, column: Column, settings: SessionSettings) -> tuple[Value, bool]:
+    def get_initial_value(self, column: Column, settings: SessionSettings) -> tuple[Value, bool]:
+        """Return the stored value that a column has before it is assigned, and whether that is its default."""
         if column.name in self._defaults and not column.auto_increment:
             warnings: list[object] = []
             convert = converter(column, strict=True, zone=settings.tzinfo, dates=ANY_DATE)
@@ -184,19 +176,13 @@ class TableWriter:
         is_automatic = column.auto_increment or column.generated is not None or column.type.name == "enum"
         return not (has_default or is_automatic) and (column.default_dropped or not column.nullable)
 
-    def get_constant_default(self, column: Column) -> list[Value] | None:
-        """Return ``[value]`` if the column's default is a constant, otherwise None."""
-        if column.name in self._default_expressions:
-            return None
-        if column.name in self._defaults:
-            return [self._defaults[column.name]]
-        return [None] if column.nullable and not self.is_required(column) else None
-
     def get_statement_default(self, column: Column, ctx: SessionContext) -> list[Value] | None:
         """Return ``[value]`` if the default is constant per statement, like CURRENT_TIMESTAMP, otherwise None."""
+        if column.name in self._defaults:
+            return [self._defaults[column.name]]
         expression = self._default_expressions.get(column.name)
         if expression is None:
-            return self.get_constant_default(column)
+            return [None] if column.nullable and not self.is_required(column) else None
         if not expression.is_statement_constant or expression.constant is None:
             return None
         try:
@@ -212,7 +198,7 @@ class TableWriter:
         )
 
     def get_index_values(self, index: Index, row: Row) -> list[Value]:
-        return [row[p] for p in self._positions[index.name]]
+        return [row[self.table.position[name.lower()]] for name in index.columns]
 
     def normalize(self, index: Index, values: Sequence[Value]) -> Key:
         """Return the key under which stored values of a unique index are locked."""
@@ -241,12 +227,11 @@ class TableWriter:
 
     def enforce_not_null(self, row: Sequence[Value], ctx: SessionContext, *, lenient: bool) -> Row:
         """Apply :meth:`resolve_null` to each NULL in a NOT NULL column. Raises 1048."""
-        values: list[Value] | None = None
+        values = list(row)
         for position, column in enumerate(self.columns):
-            if row[position] is None and not column.nullable and column.generated is None:
-                values = list(row) if values is None else values
+            if row[position] is None and column.generated is None:
                 values[position] = self.resolve_null(column, ctx, lenient=lenient)
-        return tuple(row) if values is None else tuple(values)
+        return tuple(values)
 
     def refuse_generated(self, column: Column) -> None:
         """Raise 3105 if `column`, which is being assigned, is a generated column."""
@@ -272,12 +257,10 @@ class TableWriter:
         """Return `new` with its ON UPDATE CURRENT_TIMESTAMP columns set, if it differs from `old`."""
         if is_same_row(old, new):
             return new
-        row: list[Value] | None = None
+        row = list(new)
         for position, now in self.iter_on_update_values(assigned, ctx):
-            if row is None:
-                row = list(new)
             row[position] = now
-        return new if row is None else tuple(row)
+        return tuple(row)
 
     def iter_on_update_values(self, assigned: Collection[int], ctx: SessionContext) -> Iterator[tuple[int, Value]]:
         """Yield (position, value) for each ON UPDATE CURRENT_TIMESTAMP column that is not in `assigned`."""

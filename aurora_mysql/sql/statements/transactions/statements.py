@@ -39,6 +39,8 @@ _LEVELS = ("READ-UNCOMMITTED", "READ-COMMITTED", "REPEATABLE-READ", "SERIALIZABL
 _SESSION_SCOPE = re.compile(r"^SET (?:LOCAL |@@SESSION\.|@@(?=AUTOCOMMIT)|(?=AUTOCOMMIT))")
 _MAX_NATIVE_TOKENS = 8
 _NATIVE_NAMES = {
+    **{verb + suffix: verb for verb in ("BEGIN", "COMMIT", "ROLLBACK") for suffix in ("", " WORK")},
+    "START TRANSACTION": "BEGIN",
     "START TRANSACTION READ ONLY": "BEGIN READ ONLY",
     "SET SESSION AUTOCOMMIT = ?": "AUTOCOMMIT",
     **{f"SET SESSION AUTOCOMMIT = {word}": "AUTOCOMMIT ON" for word in ("ON", "TRUE")},
@@ -174,13 +176,6 @@ async def run_transaction_control(services: InstanceServices, ctx: SessionContex
     return Ok()
 
 
-def classify_simple(statement: Statement) -> str | None:
-    """Return "BEGIN", "COMMIT" or "ROLLBACK" for such a statement without options, and None for any other."""
-    words = " ".join(token.upper() for token in statement.tokens)
-    verb = "BEGIN" if words == "START TRANSACTION" else words.removesuffix(" WORK")
-    return verb if verb in ("BEGIN", "COMMIT", "ROLLBACK") else None
-
-
 def classify_native(statement: Statement) -> str | None:
     """Return the core's name for a statement that only controls transactions, or None if the core can't run it."""
     if len(statement.tokens) > _MAX_NATIVE_TOKENS:
@@ -188,7 +183,7 @@ def classify_native(statement: Statement) -> str | None:
     words = " ".join("?" if at in statement.literals else token.upper() for at, token in enumerate(statement.tokens))
     if words.rpartition(" ")[0] in ("SAVEPOINT", "RELEASE SAVEPOINT"):
         return statement.type
-    return classify_simple(statement) or _NATIVE_NAMES.get(_SESSION_SCOPE.sub("SET SESSION ", words))
+    return _NATIVE_NAMES.get(_SESSION_SCOPE.sub("SET SESSION ", words))
 
 
 def settings_flags(ctx: SessionContext) -> int:

@@ -34,7 +34,7 @@ def parse_lock_tables(text: str, ctx: SessionContext) -> list[TableLockRequest]:
     cur.expect_word("LOCK")
     cur.expect_any("TABLES", "TABLE")
     requests: list[TableLockRequest] = []
-    while True:
+    while not requests or cur.accept_op(","):
         database, name = cur.expect_name()
         if not cur.peek_any("READ", "WRITE", "LOW_PRIORITY"):
             cur.accept_word("AS")
@@ -49,8 +49,6 @@ def parse_lock_tables(text: str, ctx: SessionContext) -> list[TableLockRequest]:
         if not database and not ctx.database:
             raise mysql_error(1046)
         requests.append((database or ctx.database, name, mode))
-        if not cur.accept_op(","):
-            break
     cur.expect_end()
     return list(dict.fromkeys(requests))
 

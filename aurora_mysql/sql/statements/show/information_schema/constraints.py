@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, ForeignKey
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
@@ -20,23 +22,15 @@ def _key_column_usage(
     visibility = Visibility(services.engine.catalog, ctx)
     for t in visible_tables(ctx, services, name_filter):
         column_privileges = visibility.column_privileges(t.database, t.name)
-        for index in t.indexes:
-            if index.declared_unique:
-                for n, column in enumerate(index.columns, 1):
-                    if not column_privileges(column):
-                        continue
+        keys: list[tuple[str, Sequence[str], ForeignKey | None]]
+        keys = [(index.name, index.columns, None) for index in t.indexes if index.declared_unique]
+        keys += [(fk.name, fk.columns, fk) for fk in t.foreign_keys]
+        for key, columns, fk in keys:
+            for n, column in enumerate(columns, 1):
+                if column_privileges(column):
                     name = None if column.startswith(FUNCTIONAL_PREFIX) else column
-                    rows.append(
-                        ("def", t.database, index.name, "def", t.database, t.name, name, n, None, None, None, None)
-                    )
-        for fk in t.foreign_keys:
-            for n, (column, referenced) in enumerate(zip(fk.columns, fk.ref_columns, strict=True), 1):
-                if not column_privileges(column):
-                    continue
-                rows.append(
-                    ("def", t.database, fk.name, "def", t.database, t.name, column, n, n, fk.ref_database,
-                     fk.ref_table, referenced)
-                )  # fmt: skip
+                    parent = (None,) * 4 if fk is None else (n, fk.ref_database, fk.ref_table, fk.ref_columns[n - 1])
+                    rows.append(("def", t.database, key, "def", t.database, t.name, name, n, *parent))
     return rows
 
 

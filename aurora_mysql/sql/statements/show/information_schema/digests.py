@@ -225,18 +225,12 @@ _SLOWEST = """
 
 SYS: dict[str, SystemTable] = {
     **{
-        name: _build_view(columns, select, is_formatted=not name.startswith("x$"))
+        prefix + name: _build_view(columns, select, is_formatted=not prefix)
+        for prefix, counts in (("", "exec_count"), ("x$", "exec_count exec_secondary_count"))
         for name, columns, select in (
-            ("statement_analysis", f"query db full_scan exec_count {_ANALYSIS}", _by_total_latency),
-            (
-                "x$statement_analysis",
-                f"query db full_scan exec_count exec_secondary_count {_ANALYSIS}",
-                _by_total_latency,
-            ),
+            ("statement_analysis", f"query db full_scan {counts} {_ANALYSIS}", _by_total_latency),
             ("statements_with_errors_or_warnings", _ERRORS, _with_errors_or_warnings),
-            ("x$statements_with_errors_or_warnings", _ERRORS, _with_errors_or_warnings),
             ("statements_with_runtimes_in_95th_percentile", _SLOWEST, _in_95th_percentile),
-            ("x$statements_with_runtimes_in_95th_percentile", _SLOWEST, _in_95th_percentile),
         )
     },
     "x$ps_digest_avg_latency_distribution": SystemTable(

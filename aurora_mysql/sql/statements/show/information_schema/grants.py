@@ -20,7 +20,7 @@ from aurora_mysql.sql.access.privileges import (
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.show.system_table_builders import columns_of, datetime_type, integer, text
+from aurora_mysql.sql.statements.show.system_table_builders import columns_of, datetime_type, empty, integer, text
 
 PRIVILEGE_COLUMNS = [
     "Select", "Insert", "Update", "Delete", "Create", "Drop", "Reload", "Shutdown", "Process", "File", "Grant",
@@ -84,20 +84,21 @@ def _visible_grants(ctx: SessionContext, services: InstanceServices) -> list[Gra
     ]
 
 
-def _privileges(level: str) -> Rows:
+def _privilege_table(*scope: str) -> SystemTable:
+    """Define the table of the grants that name nothing, a database, or also a table. `scope` has those columns."""
+
     def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         result: list[Row] = []
         for grant in _visible_grants(ctx, services):
-            if (level == "user") != (not grant.database) or (level == "table") != bool(grant.table):
-                continue
-            if parse_routine_level(grant.table) is not None or (grant.table and grant.columns and not grant.privileges):
-                continue
-            where = {"user": (), "schema": (grant.database,), "table": (grant.database, grant.table)}[level]
-            for name in _privilege_names(grant):
-                result.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name))))
+            where = list(filter(None, (grant.database, grant.table)))
+            has_only_columns = grant.table and grant.columns and not grant.privileges
+            if len(where) == len(scope) and parse_routine_level(grant.table) is None and not has_only_columns:
+                for name in _privilege_names(grant):
+                    result.append((_grantee(grant), "def", *where, name, _yes_no(_is_grantable(grant, name))))
         return result
 
-    return rows
+    columns = columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", *scope, "PRIVILEGE_TYPE", "IS_GRANTABLE")
+    return SystemTable(columns, rows)
 
 
 def _column_privileges(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -116,17 +117,14 @@ def _walk_roles(ctx: SessionContext, services: InstanceServices) -> Iterator[tup
     catalog = services.engine.catalog
     mandatory = mandatory_roles(catalog)
     queue: list[Account] = [(ctx.user.user, ctx.user.host)]
-    seen = set(queue)
-    while queue:
-        grantee = queue.pop(0)
-        if len(seen) == 1:
+    for grantee in queue:
+        if len(queue) == 1:
             roles = granted_roles(catalog, grantee)
         else:
             roles = {(name, host): admin for name, host, admin in catalog.users[grantee].roles}
         for role, admin in sorted(roles.items()):
             yield grantee, role, admin, role in mandatory
-            if role not in seen:
-                seen.add(role)
+            if role not in queue:
                 queue.append(role)
 
 
@@ -205,18 +203,9 @@ _APPLICABLE_ROLE_COLUMNS = columns_of(
 _GRANTOR_COLUMNS = ("GRANTOR", "GRANTOR_HOST", "GRANTEE", "GRANTEE_HOST")
 
 RELATIONS: dict[str, SystemTable] = {
-    "user_privileges": SystemTable(
-        columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", "PRIVILEGE_TYPE", "IS_GRANTABLE"), _privileges("user")
-    ),
-    "schema_privileges": SystemTable(
-        columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", "TABLE_SCHEMA", "PRIVILEGE_TYPE", "IS_GRANTABLE"),
-        _privileges("schema"),
-    ),
-    "table_privileges": SystemTable(
-        columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", "PRIVILEGE_TYPE",
-                   "IS_GRANTABLE"),
-        _privileges("table"),
-    ),
+    "user_privileges": _privilege_table(),
+    "schema_privileges": _privilege_table("TABLE_SCHEMA"),
+    "table_privileges": _privilege_table("TABLE_SCHEMA", "TABLE_NAME"),
     "column_privileges": SystemTable(
         columns_of(("GRANTEE", text(292)), "TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME",
                    "PRIVILEGE_TYPE", "IS_GRANTABLE"),
@@ -345,11 +334,8 @@ MYSQL: dict[str, SystemTable] = {
         _routine_grants,
     ),
     # There are no proxy users.
-    "proxies_priv": SystemTable(
-        columns_of("Host", "User", "Proxied_host", "Proxied_user", ("With_grant", integer()), ("Grantor", text(288)),
-                   ("Timestamp", datetime_type())),
-        lambda ctx, services: [],
-    ),
+    "proxies_priv": empty("Host", "User", "Proxied_host", "Proxied_user", ("With_grant", integer()),
+                          ("Grantor", text(288)), ("Timestamp", datetime_type())),
     "global_grants": SystemTable(columns_of("USER", "HOST", "PRIV", "WITH_GRANT_OPTION"), _global_grants),
     "role_edges": SystemTable(
         columns_of("FROM_HOST", "FROM_USER", "TO_HOST", "TO_USER", "WITH_ADMIN_OPTION"), _role_edges

@@ -136,13 +136,11 @@ def _lock_waits(ctx: SessionContext, services: InstanceServices) -> list[Row]:
 
 
 def _metadata_locks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    engine, rows = services.engine, list[Row]()
+    engine, tables, rows = services.engine, services.engine.catalog.tables_by_id, list[Row]()
     for entry in list_locks(engine.locks):
         if entry.resource[0] == "n":
             kind, database, name, duration = "USER LEVEL LOCK", None, entry.resource[1], "EXPLICIT"
-        elif entry.resource[0] == "m" and (table := engine.catalog.tables_by_id.get(entry.resource[1])) is not None:
-            if table.is_rebuild:
-                continue
+        elif entry.resource[0] == "m" and (table := tables.get(entry.resource[1])) and not table.is_rebuild:
             kind, database, name, duration = "TABLE", table.database, table.name, "TRANSACTION"
         else:
             continue

@@ -108,18 +108,13 @@ def _tables(ctx: SessionContext, services: InstanceServices, name_filter: Object
     for view in engine.catalog.views.values():
         if name_filter.may_match(view.database, view.name) and visibility.can_see_table(view.database, view.name):
             rows.append(("def", view.database, view.name, "VIEW", *[None] * 16, "VIEW"))
-    for database, relations in services.system_tables.by_database.items():
+    for database in services.system_tables.by_database:
         if not name_filter.may_match_database(database) or not visibility.can_see_database(database):
             continue
-        upper = database == "information_schema"
-        for name in sorted(relations):
-            if not name_filter.may_match(database, name) or not visibility.can_see_table(database, name):
-                continue
-            kind = "SYSTEM VIEW" if upper else "BASE TABLE"
-            rows.append(
-                ("def", database, name.upper() if upper else name, kind, None, 10, None, 0, 0, 0, 0, 0, 0,
-                 None, None, None, None, None, None, "", "")
-            )  # fmt: skip
+        kind = "SYSTEM VIEW" if database == "information_schema" else "BASE TABLE"
+        for name in services.system_tables.list_names(database):
+            if name_filter.may_match(database, name) and visibility.can_see_table(database, name.lower()):
+                rows.append(("def", database, name, kind, None, 10, None, *[0] * 6, *[None] * 6, "", ""))
     return rows
 
 
@@ -173,18 +168,14 @@ def type_dimensions(t: ColumnType) -> tuple[int | None, int | None, int | None, 
         return None, None, None, None, t.scale or 0
     width = CHARSETS[t.charset].max_bytes if t.charset in CHARSETS else 1
     if t.name in TEXT_BYTES:
-        max_bytes = TEXT_BYTES[t.name]
-        return max_bytes, max_bytes, None, None, None
+        return TEXT_BYTES[t.name], TEXT_BYTES[t.name], None, None, None
     if t.name in ("char", "varchar", "binary", "varbinary"):
         length = t.length if t.length is not None else 1
-        return length, length * width, None, None, None
-    if t.name == "enum":
-        length = max(map(len, t.values), default=0)
-        return length, length * width, None, None, None
-    if t.name == "set":
-        length = sum(map(len, t.values)) + max(len(t.values) - 1, 0)
-        return length, length * width, None, None, None
-    return None, None, None, None, None
+    elif t.name in ("enum", "set"):
+        length = max(map(len, t.values), default=0) if t.name == "enum" else len(",".join(t.values))
+    else:
+        return None, None, None, None, None
+    return length, length * width, None, None, None
 
 
 def _column_row(database: str, table: str, position: int, c: Column, key: str, privileges: str) -> Row:

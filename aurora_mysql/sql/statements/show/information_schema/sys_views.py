@@ -13,6 +13,7 @@ from aurora_mysql.sql.context.services import InstanceServices, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.statements.show.information_schema.empty import parse_empty_tables
+from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, text
 
 Rows = list[tuple[str | int | Decimal | None, ...]]
@@ -23,11 +24,10 @@ def _object_overview(ctx: SessionContext, services: InstanceServices) -> Rows:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
     counts: Counter[tuple[str, str]] = Counter()
-    for (database, name), table in catalog.tables.items():
-        if visibility.can_see_table(database, name):
-            counts[database, "BASE TABLE"] += 1
-            for index in table.indexes:
-                counts[database, f"INDEX ({index.kind})"] += len(index.parts)
+    for table in visible_tables(ctx, services):
+        counts[table.database, "BASE TABLE"] += 1
+        for index in table.indexes:
+            counts[table.database, f"INDEX ({index.kind})"] += len(index.parts)
     for database, name in catalog.views:
         if visibility.can_see_table(database, name):
             counts[database, "VIEW"] += 1
@@ -71,12 +71,10 @@ def _is_redundant(first: Index, second: Index) -> bool:
 
 
 def _redundant_indexes(ctx: SessionContext, services: InstanceServices) -> Rows:
-    catalog = services.engine.catalog
-    visibility = Visibility(catalog, ctx)
+    visibility = Visibility(services.engine.catalog, ctx)
     rows: Rows = []
-    for (database, name), table in sorted(catalog.tables.items()):
-        if not visibility.can_see_table(database, name):
-            continue
+    for table in visible_tables(ctx, services):
+        database, name = table.database, table.name
         may_see_column = visibility.index_column_filter(database, name)
         keys = [index for index in table.indexes if index.kind == "BTREE" and all(map(may_see_column, index.columns))]
         for candidate, other in permutations(keys, 2):
@@ -90,94 +88,60 @@ def _redundant_indexes(ctx: SessionContext, services: InstanceServices) -> Rows:
     return rows
 
 
-_EMPTY = parse_empty_tables(
-    """
-    host_summary host statements# statement_latency statement_avg_latency table_scans# file_ios# file_io_latency current_connections# total_connections# unique_users# current_memory total_memory_allocated
-    host_summary_by_file_io host ios# io_latency
-    host_summary_by_file_io_type host event_name total# total_latency max_latency
-    host_summary_by_stages host event_name total# total_latency avg_latency
-    host_summary_by_statement_latency host total# total_latency max_latency lock_latency rows_sent# rows_examined# rows_affected# full_scans#
-    host_summary_by_statement_type host statement total# total_latency max_latency lock_latency rows_sent# rows_examined# rows_affected# full_scans#
-    innodb_buffer_stats_by_schema object_schema allocated data pages# pages_hashed# pages_old# rows_cached#
-    innodb_buffer_stats_by_table object_schema object_name allocated data pages# pages_hashed# pages_old# rows_cached#
-    io_by_thread_by_latency user total# total_latency min_latency avg_latency max_latency thread_id# processlist_id#
-    io_global_by_file_by_bytes file count_read# total_read avg_read count_write# total_written avg_write total write_pct#
-    io_global_by_file_by_latency file total# total_latency count_read# read_latency count_write# write_latency count_misc# misc_latency
-    io_global_by_wait_by_bytes event_name total# total_latency min_latency avg_latency max_latency count_read# total_read avg_read count_write# total_written avg_written total_requested
-    io_global_by_wait_by_latency event_name total# total_latency avg_latency max_latency read_latency write_latency misc_latency count_read# total_read avg_read count_write# total_written avg_written
-    latest_file_io thread file latency operation requested
-    memory_by_host_by_current_bytes host current_count_used# current_allocated current_avg_alloc current_max_alloc total_allocated
-    memory_by_thread_by_current_bytes thread_id# user current_count_used# current_allocated current_avg_alloc current_max_alloc total_allocated
-    memory_by_user_by_current_bytes user current_count_used# current_allocated current_avg_alloc current_max_alloc total_allocated
-    memory_global_by_current_bytes event_name current_count# current_alloc current_avg_alloc high_count# high_alloc high_avg_alloc
-    memory_global_total total_allocated
+#: Each of these views also exists with the prefix ``x$``, where a column that ends in ``~`` is a number, not text.
+_FORMATTED = """
+    host_summary host statements# statement_latency~ statement_avg_latency~ table_scans# file_ios# file_io_latency~ current_connections# total_connections# unique_users# current_memory~ total_memory_allocated~
+    host_summary_by_file_io host ios# io_latency~
+    host_summary_by_file_io_type host event_name total# total_latency~ max_latency~
+    host_summary_by_stages host event_name total# total_latency~ avg_latency~
+    host_summary_by_statement_latency host total# total_latency~ max_latency~ lock_latency~ rows_sent# rows_examined# rows_affected# full_scans#
+    host_summary_by_statement_type host statement total# total_latency~ max_latency~ lock_latency~ rows_sent# rows_examined# rows_affected# full_scans#
+    innodb_buffer_stats_by_schema object_schema allocated~ data~ pages# pages_hashed# pages_old# rows_cached#
+    innodb_buffer_stats_by_table object_schema object_name allocated~ data~ pages# pages_hashed# pages_old# rows_cached#
+    io_by_thread_by_latency user total# total_latency~ min_latency~ avg_latency~ max_latency~ thread_id# processlist_id#
+    io_global_by_file_by_bytes file count_read# total_read~ avg_read~ count_write# total_written~ avg_write~ total~ write_pct#
+    io_global_by_file_by_latency file total# total_latency~ count_read# read_latency~ count_write# write_latency~ count_misc# misc_latency~
+    io_global_by_wait_by_bytes event_name total# total_latency~ min_latency~ avg_latency~ max_latency~ count_read# total_read~ avg_read~ count_write# total_written~ avg_written~ total_requested~
+    io_global_by_wait_by_latency event_name total# total_latency~ avg_latency~ max_latency~ read_latency~ write_latency~ misc_latency~ count_read# total_read~ avg_read~ count_write# total_written~ avg_written~
+    latest_file_io thread file latency~ operation requested~
+    memory_by_host_by_current_bytes host current_count_used# current_allocated~ current_avg_alloc~ current_max_alloc~ total_allocated~
+    memory_by_thread_by_current_bytes thread_id# user current_count_used# current_allocated~ current_avg_alloc~ current_max_alloc~ total_allocated~
+    memory_by_user_by_current_bytes user current_count_used# current_allocated~ current_avg_alloc~ current_max_alloc~ total_allocated~
+    memory_global_by_current_bytes event_name current_count# current_alloc~ current_avg_alloc~ high_count# high_alloc~ high_avg_alloc~
+    memory_global_total total_allocated~
+    schema_index_statistics table_schema table_name index_name rows_selected# select_latency~ rows_inserted# insert_latency~ rows_updated# update_latency~ rows_deleted# delete_latency~
+    schema_tables_with_full_table_scans object_schema object_name rows_full_scanned# latency~
+    schema_table_lock_waits object_schema object_name waiting_thread_id# waiting_pid# waiting_account waiting_lock_type waiting_lock_duration waiting_query waiting_query_secs# waiting_query_rows_affected# waiting_query_rows_examined# blocking_thread_id# blocking_pid# blocking_account blocking_lock_type blocking_lock_duration sql_kill_blocking_query sql_kill_blocking_connection
+    schema_table_statistics table_schema table_name total_latency~ rows_fetched# fetch_latency~ rows_inserted# insert_latency~ rows_updated# update_latency~ rows_deleted# delete_latency~ io_read_requests# io_read~ io_read_latency~ io_write_requests# io_write~ io_write_latency~ io_misc_requests# io_misc_latency~
+    schema_table_statistics_with_buffer table_schema table_name rows_fetched# fetch_latency~ rows_inserted# insert_latency~ rows_updated# update_latency~ rows_deleted# delete_latency~ io_read_requests# io_read~ io_read_latency~ io_write_requests# io_write~ io_write_latency~ io_misc_requests# io_misc_latency~ innodb_buffer_allocated~ innodb_buffer_data~ innodb_buffer_free~ innodb_buffer_pages# innodb_buffer_pages_hashed# innodb_buffer_pages_old# innodb_buffer_rows_cached#
+    statements_with_full_table_scans query db exec_count# total_latency~ no_index_used_count# no_good_index_used_count# no_index_used_pct# rows_sent# rows_examined# rows_sent_avg# rows_examined_avg# first_seen@ last_seen@ digest
+    statements_with_sorting query db exec_count# total_latency~ sort_merge_passes# avg_sort_merges# sorts_using_scans# sort_using_range# rows_sorted# avg_rows_sorted# first_seen@ last_seen@ digest
+    statements_with_temp_tables query db exec_count# total_latency~ memory_tmp_tables# disk_tmp_tables# avg_tmp_tables_per_query# tmp_tables_to_disk_pct# first_seen@ last_seen@ digest
+    user_summary user statements# statement_latency~ statement_avg_latency~ table_scans# file_ios# file_io_latency~ current_connections# total_connections# unique_hosts# current_memory~ total_memory_allocated~
+    user_summary_by_file_io user ios# io_latency~
+    user_summary_by_file_io_type user event_name total# latency~ max_latency~
+    user_summary_by_stages user event_name total# total_latency~ avg_latency~
+    user_summary_by_statement_latency user total# total_latency~ max_latency~ lock_latency~ rows_sent# rows_examined# rows_affected# full_scans#
+    user_summary_by_statement_type user statement total# total_latency~ max_latency~ lock_latency~ rows_sent# rows_examined# rows_affected# full_scans#
+    waits_by_host_by_latency host event total# total_latency~ avg_latency~ max_latency~
+    waits_by_user_by_latency user event total# total_latency~ avg_latency~ max_latency~
+    waits_global_by_latency events total# total_latency~ avg_latency~ max_latency~
+    wait_classes_global_by_avg_latency event_class total# total_latency~ min_latency~ avg_latency~ max_latency~
+    wait_classes_global_by_latency event_class total# total_latency~ min_latency~ avg_latency~ max_latency~
+"""  # noqa: E501
+_UNPAIRED = """
     metrics Variable_name Variable_value Type Enabled
     ps_check_lost_instrumentation variable_name variable_value
-    schema_index_statistics table_schema table_name index_name rows_selected# select_latency rows_inserted# insert_latency rows_updated# update_latency rows_deleted# delete_latency
-    schema_tables_with_full_table_scans object_schema object_name rows_full_scanned# latency
-    schema_table_lock_waits object_schema object_name waiting_thread_id# waiting_pid# waiting_account waiting_lock_type waiting_lock_duration waiting_query waiting_query_secs# waiting_query_rows_affected# waiting_query_rows_examined# blocking_thread_id# blocking_pid# blocking_account blocking_lock_type blocking_lock_duration sql_kill_blocking_query sql_kill_blocking_connection
-    schema_table_statistics table_schema table_name total_latency rows_fetched# fetch_latency rows_inserted# insert_latency rows_updated# update_latency rows_deleted# delete_latency io_read_requests# io_read io_read_latency io_write_requests# io_write io_write_latency io_misc_requests# io_misc_latency
-    schema_table_statistics_with_buffer table_schema table_name rows_fetched# fetch_latency rows_inserted# insert_latency rows_updated# update_latency rows_deleted# delete_latency io_read_requests# io_read io_read_latency io_write_requests# io_write io_write_latency io_misc_requests# io_misc_latency innodb_buffer_allocated innodb_buffer_data innodb_buffer_free innodb_buffer_pages# innodb_buffer_pages_hashed# innodb_buffer_pages_old# innodb_buffer_rows_cached#
     schema_unused_indexes object_schema object_name index_name
     session_ssl_status thread_id# ssl_version ssl_cipher ssl_sessions_reused
-    statements_with_full_table_scans query db exec_count# total_latency no_index_used_count# no_good_index_used_count# no_index_used_pct# rows_sent# rows_examined# rows_sent_avg# rows_examined_avg# first_seen@ last_seen@ digest
-    statements_with_sorting query db exec_count# total_latency sort_merge_passes# avg_sort_merges# sorts_using_scans# sort_using_range# rows_sorted# avg_rows_sorted# first_seen@ last_seen@ digest
-    statements_with_temp_tables query db exec_count# total_latency memory_tmp_tables# disk_tmp_tables# avg_tmp_tables_per_query# tmp_tables_to_disk_pct# first_seen@ last_seen@ digest
     sys_config variable value set_time@ set_by
-    user_summary user statements# statement_latency statement_avg_latency table_scans# file_ios# file_io_latency current_connections# total_connections# unique_hosts# current_memory total_memory_allocated
-    user_summary_by_file_io user ios# io_latency
-    user_summary_by_file_io_type user event_name total# latency max_latency
-    user_summary_by_stages user event_name total# total_latency avg_latency
-    user_summary_by_statement_latency user total# total_latency max_latency lock_latency rows_sent# rows_examined# rows_affected# full_scans#
-    user_summary_by_statement_type user statement total# total_latency max_latency lock_latency rows_sent# rows_examined# rows_affected# full_scans#
-    waits_by_host_by_latency host event total# total_latency avg_latency max_latency
-    waits_by_user_by_latency user event total# total_latency avg_latency max_latency
-    waits_global_by_latency events total# total_latency avg_latency max_latency
-    wait_classes_global_by_avg_latency event_class total# total_latency min_latency avg_latency max_latency
-    wait_classes_global_by_latency event_class total# total_latency min_latency avg_latency max_latency
-    x$host_summary host statements# statement_latency# statement_avg_latency# table_scans# file_ios# file_io_latency# current_connections# total_connections# unique_users# current_memory# total_memory_allocated#
-    x$host_summary_by_file_io host ios# io_latency#
-    x$host_summary_by_file_io_type host event_name total# total_latency# max_latency#
-    x$host_summary_by_stages host event_name total# total_latency# avg_latency#
-    x$host_summary_by_statement_latency host total# total_latency# max_latency# lock_latency# rows_sent# rows_examined# rows_affected# full_scans#
-    x$host_summary_by_statement_type host statement total# total_latency# max_latency# lock_latency# rows_sent# rows_examined# rows_affected# full_scans#
-    x$innodb_buffer_stats_by_schema object_schema allocated# data# pages# pages_hashed# pages_old# rows_cached#
-    x$innodb_buffer_stats_by_table object_schema object_name allocated# data# pages# pages_hashed# pages_old# rows_cached#
-    x$io_by_thread_by_latency user total# total_latency# min_latency# avg_latency# max_latency# thread_id# processlist_id#
-    x$io_global_by_file_by_bytes file count_read# total_read# avg_read# count_write# total_written# avg_write# total# write_pct#
-    x$io_global_by_file_by_latency file total# total_latency# count_read# read_latency# count_write# write_latency# count_misc# misc_latency#
-    x$io_global_by_wait_by_bytes event_name total# total_latency# min_latency# avg_latency# max_latency# count_read# total_read# avg_read# count_write# total_written# avg_written# total_requested#
-    x$io_global_by_wait_by_latency event_name total# total_latency# avg_latency# max_latency# read_latency# write_latency# misc_latency# count_read# total_read# avg_read# count_write# total_written# avg_written#
-    x$latest_file_io thread file latency# operation requested#
-    x$memory_by_host_by_current_bytes host current_count_used# current_allocated# current_avg_alloc# current_max_alloc# total_allocated#
-    x$memory_by_thread_by_current_bytes thread_id# user current_count_used# current_allocated# current_avg_alloc# current_max_alloc# total_allocated#
-    x$memory_by_user_by_current_bytes user current_count_used# current_allocated# current_avg_alloc# current_max_alloc# total_allocated#
-    x$memory_global_by_current_bytes event_name current_count# current_alloc# current_avg_alloc# high_count# high_alloc# high_avg_alloc#
-    x$memory_global_total total_allocated#
     x$ps_schema_table_statistics_io table_schema table_name count_read# sum_number_of_bytes_read# sum_timer_read# count_write# sum_number_of_bytes_write# sum_timer_write# count_misc# sum_timer_misc#
-    x$schema_index_statistics table_schema table_name index_name rows_selected# select_latency# rows_inserted# insert_latency# rows_updated# update_latency# rows_deleted# delete_latency#
-    x$schema_tables_with_full_table_scans object_schema object_name rows_full_scanned# latency#
-    x$schema_table_lock_waits object_schema object_name waiting_thread_id# waiting_pid# waiting_account waiting_lock_type waiting_lock_duration waiting_query waiting_query_secs# waiting_query_rows_affected# waiting_query_rows_examined# blocking_thread_id# blocking_pid# blocking_account blocking_lock_type blocking_lock_duration sql_kill_blocking_query sql_kill_blocking_connection
-    x$schema_table_statistics table_schema table_name total_latency# rows_fetched# fetch_latency# rows_inserted# insert_latency# rows_updated# update_latency# rows_deleted# delete_latency# io_read_requests# io_read# io_read_latency# io_write_requests# io_write# io_write_latency# io_misc_requests# io_misc_latency#
-    x$schema_table_statistics_with_buffer table_schema table_name rows_fetched# fetch_latency# rows_inserted# insert_latency# rows_updated# update_latency# rows_deleted# delete_latency# io_read_requests# io_read# io_read_latency# io_write_requests# io_write# io_write_latency# io_misc_requests# io_misc_latency# innodb_buffer_allocated# innodb_buffer_data# innodb_buffer_free# innodb_buffer_pages# innodb_buffer_pages_hashed# innodb_buffer_pages_old# innodb_buffer_rows_cached#
-    x$statements_with_full_table_scans query db exec_count# total_latency# no_index_used_count# no_good_index_used_count# no_index_used_pct# rows_sent# rows_examined# rows_sent_avg# rows_examined_avg# first_seen@ last_seen@ digest
-    x$statements_with_sorting query db exec_count# total_latency# sort_merge_passes# avg_sort_merges# sorts_using_scans# sort_using_range# rows_sorted# avg_rows_sorted# first_seen@ last_seen@ digest
-    x$statements_with_temp_tables query db exec_count# total_latency# memory_tmp_tables# disk_tmp_tables# avg_tmp_tables_per_query# tmp_tables_to_disk_pct# first_seen@ last_seen@ digest
-    x$user_summary user statements# statement_latency# statement_avg_latency# table_scans# file_ios# file_io_latency# current_connections# total_connections# unique_hosts# current_memory# total_memory_allocated#
-    x$user_summary_by_file_io user ios# io_latency#
-    x$user_summary_by_file_io_type user event_name total# latency# max_latency#
-    x$user_summary_by_stages user event_name total# total_latency# avg_latency#
-    x$user_summary_by_statement_latency user total# total_latency# max_latency# lock_latency# rows_sent# rows_examined# rows_affected# full_scans#
-    x$user_summary_by_statement_type user statement total# total_latency# max_latency# lock_latency# rows_sent# rows_examined# rows_affected# full_scans#
-    x$waits_by_host_by_latency host event total# total_latency# avg_latency# max_latency#
-    x$waits_by_user_by_latency user event total# total_latency# avg_latency# max_latency#
-    x$waits_global_by_latency events total# total_latency# avg_latency# max_latency#
-    x$wait_classes_global_by_avg_latency event_class total# total_latency# min_latency# avg_latency# max_latency#
-    x$wait_classes_global_by_latency event_class total# total_latency# min_latency# avg_latency# max_latency#
-    """  # noqa: E501
-)
+"""  # noqa: E501
+
 SYS: dict[str, SystemTable] = {
-    **_EMPTY,
+    **parse_empty_tables(_UNPAIRED),
+    **parse_empty_tables(_FORMATTED.replace("~", "")),
+    **{f"x${name}": view for name, view in parse_empty_tables(_FORMATTED.replace("~", "#")).items()},
     "schema_object_overview": SystemTable(columns_of("db", "object_type", ("count", bigint(False))), _object_overview),
     "schema_auto_increment_columns": SystemTable(
         columns_of(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, read_controls
@@ -37,10 +38,8 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
 
 def variable_text(value: Any) -> str:
     """Format a system variable's value as SHOW VARIABLES does."""
-    if value is True:
-        return "ON"
-    if value is False:
-        return "OFF"
+    if isinstance(value, bool):
+        return "ON" if value else "OFF"
     if value is None:
         return ""
     return f"{value:.6f}" if isinstance(value, float) else str(value)
@@ -68,10 +67,7 @@ def _threads(ctx: SessionContext, services: InstanceServices) -> list[Row]:
 
 
 def _accounts(ctx: SessionContext, services: InstanceServices) -> list[Row]:
-    counts: dict[tuple[str, str], int] = {}
-    for row in process_rows(ctx, services):
-        key = (row[1], str(row[2]).rpartition(":")[0] or str(row[2]))
-        counts[key] = counts.get(key, 0) + 1
+    counts = Counter((row[1], str(row[2]).rpartition(":")[0] or str(row[2])) for row in process_rows(ctx, services))
     return [(user, host, number, number) for (user, host), number in sorted(counts.items())]
 
 
