@@ -95,6 +95,29 @@ class Projection:
     def extend(self, rows: Iterable[_Row]) -> Rows:
         """Append the selected values to each row."""
 
+@final
+class PacketEncoder:
+    """Encodes result rows, given the `ResultColumn.value_format` of each column.
+
+    Both methods raise error 1690 for a number, and ValueError for any other value, that does not fit its column.
+    """
+
+    def __init__(self, formats: Sequence[tuple[int, int, int, int]]) -> None: ...
+    def encode_batch(self, batch: Any, is_binary: bool) -> tuple[bytearray, bytes]:
+        """Encode an Arrow batch from DuckDB without the GIL, and return the fields of `EncodedRows`."""
+    def encode_rows(
+        self,
+        rows: Iterable[Iterable[Any]],
+        is_binary: bool,
+        sequence: int,
+        is_utf8: bool,
+        convert: Callable[[Any], Any],
+    ) -> tuple[bytes, int]:
+        """Return the packets of the rows, and the next sequence number.
+
+        `convert` encodes the strings that aren't sent as valid UTF-8, and replaces objects that no table stores.
+        """
+
 def encode_change(change: Any) -> bytes:
     """Encode a `TableChange`, in which bytes stand for an Arrow stream. Raise TypeError for an unstorable value."""
 

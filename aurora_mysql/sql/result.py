@@ -6,7 +6,11 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from aurora_mysql.core._native import PacketEncoder
+
 Value = Any
+#: Protocol types of columns whose values may be very long: TEXT and BLOB, JSON, GEOMETRY.
+_WIDE_TYPES = (252, 245, 255)
 
 
 class ColumnSizer(Protocol):
@@ -45,24 +49,36 @@ class ResultColumn:
     members: Sequence[str] = ()
     sizer: ColumnSizer | None = field(default=None, compare=False)
 
-
-#: Bytes reserved in front of each encoded row for its packet header.
-HEADER_BYTES = 4
+    @property
+    def value_format(self) -> tuple[int, int, int, int]:
+        """The fields that decide how the core encodes the column's values."""
+        return self.type_code, self.flags, min(self.length_bytes, 0xFFFFFFFF), self.decimals
 
 
 @dataclass(slots=True)
 class EncodedRows:
     """Wire-encoded rows in UTF-8 whose packet headers are not filled in yet.
 
-    `data` has the rows one after the other, each with HEADER_BYTES spare bytes in front; row i is
-    ``data[bounds[i]:bounds[i + 1]]`` (`bounds` is a numpy array of int64).
+    `data` has the rows one after the other, each with room for its header in front. `bounds` has the offset of each
+    row and of the end, as little-endian 64-bit integers. Read offload sends both, so their format must not change.
     """
 
     data: bytearray
-    bounds: Any
+    bounds: bytes
 
     def __len__(self) -> int:
-        return len(self.bounds) - 1
+        return len(self.bounds) // 8 - 1
+
+
+def make_batch_encoder(columns: Sequence[ResultColumn], *, is_binary: bool) -> Callable[[Any], EncodedRows]:
+    """Return a function that encodes an Arrow batch from DuckDB."""
+    encoder = PacketEncoder([column.value_format for column in columns])
+    return lambda batch: EncodedRows(*encoder.encode_batch(batch, is_binary))
+
+
+def choose_batch_rows(columns: Sequence[ResultColumn]) -> int:
+    """Return the number of rows that typically encode to about a megabyte."""
+    return 2048 if any(column.type_code in _WIDE_TYPES for column in columns) else 8192
 
 
 @dataclass(slots=True)

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Hashable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, asynccontextmanager, suppress
-from decimal import Decimal
 from functools import partial
 from typing import Any, Generic, TypeVar
 
@@ -48,8 +47,6 @@ _T = TypeVar("_T")
 STREAM_BATCH_ROWS = 2048
 #: A query that takes less time than this has not filled DuckDB's memory.
 _MIN_SPILL_S = 0.02
-#: Maximum cached SQL variants per query. Its parameter types rarely vary.
-_MAX_SQL_VARIANTS = 4
 
 #: DuckDB types that Arrow represents without conversion.
 _ARROW_NATIVE_TYPES = frozenset(
@@ -83,8 +80,8 @@ class QueryStream:
         await self._batches.aclose()  # type: ignore[attr-defined]
 
 
-class ProjectedStream(Generic[_T]):
-    """A stream of batches of one computed column, built on worker threads.
+class EncodedStream(Generic[_T]):
+    """A stream of batches that worker threads have encoded.
 
     `is_complete` means that `first` is the only batch. Exhaust the stream or call :meth:`aclose`; the transaction reads
     nothing else meanwhile.
@@ -232,27 +229,20 @@ async def query_stream(
     return QueryStream(names, types, ClosingStream(batches(), release))
 
 
-async def query_projected(
+async def query_encoded(
     tx: Transaction,
     sql: str,
     params: Sequence[Any] = (),
     *,
     tables: Sequence[Table],
-    project: Callable[[list[str]], Sequence[str] | None],
-    finish: Callable[[Any], _T],
+    encode: Callable[[pa.RecordBatch], _T],
     batch_rows: int,
-    sql_cache: dict[Hashable, str],
     latest: bool = False,
     relations: Mapping[str, Any] | None = None,
-) -> ProjectedStream[_T] | None:
-    """Stream one column that is computed from a query's result.
+) -> EncodedStream[_T]:
+    """Run :func:`run_query` and stream what `encode` returns for each Arrow batch.
 
-    `project` receives the query's column types and returns select lists, each applied to the previous one. If it
-    returns None, so does this method, without reading. `sql_cache` keeps the resulting SQL, because asking DuckDB
-    for the types costs as much as planning the query.
-
-    `finish` turns an Arrow array into a batch on a worker thread. The next batch is prefetched, so two are in
-    memory.
+    `encode` runs on a worker thread. The next batch is prefetched, so two are in memory.
     """
     reading = _reading(tx, tables, latest, relations)
     cursor = await reading.__aenter__()
@@ -266,21 +256,10 @@ async def query_projected(
             return None
         except OSError as error:
             raise rebuild_duckdb_error(str(error)) from None
-        return finish(batch.column(0)) if batch.num_rows else step(reader)
+        return encode(batch) if batch.num_rows else step(reader)
 
-    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None] | None:
-        kinds = tuple(map(type, params))
-        text = sql_cache.get(kinds)
-        if text is None:
-            projections = project([str(kind) for kind in _relation(cursor, sql, params).types])
-            if projections is None:
-                return None
-            text = sql
-            for projection in projections:
-                text = f"SELECT {projection} FROM ({text})"
-            if Decimal not in kinds and len(sql_cache) < _MAX_SQL_VARIANTS:  # a decimal's type depends on its digits
-                sql_cache[kinds] = text
-        reader = readers.enter_context(_relation(cursor, text, params).to_arrow_reader(batch_rows))
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None]:
+        reader = readers.enter_context(_relation(cursor, sql, params).to_arrow_reader(batch_rows))
         first = step(reader)
         second = None if first is None else step(reader)
         if second is None:
@@ -300,22 +279,21 @@ async def query_projected(
             await reading.__aexit__(None, None, None)
 
     try:
-        started = await call_duckdb(tx, cursor, start)
+        reader, first, second = await call_duckdb(tx, cursor, start)
     except BaseException:
         await release()
         raise
-    if started is None or started[2] is None:
+    if second is None:
         # The result is complete, so release the cursor now.
         await reading.__aexit__(None, None, None)
-        return None if started is None else ProjectedStream(started[1], True, _no_batches())
-    reader, first, second = started
+        return EncodedStream(first, True, _no_batches())
 
     async def batches() -> AsyncIterator[_T]:
         prefetch: asyncio.Future[_T | None] | None = None
         try:
             assert first is not None
             yield first
-            batch = second
+            batch: _T | None = second
             while batch is not None:
                 prefetch = loop.create_task(call_duckdb(tx, cursor, lambda _: step(reader)))
                 yield batch
@@ -325,7 +303,7 @@ async def query_projected(
                 await asyncio.wait([prefetch])
                 prefetch.exception()
 
-    return ProjectedStream(first, False, ClosingStream(batches(), release))
+    return EncodedStream(first, False, ClosingStream(batches(), release))
 
 
 async def find_by_columns(

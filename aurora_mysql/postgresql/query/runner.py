@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import duckdb
 
-from aurora_mysql.engine.transaction.queries import query_projected, query_stream
+from aurora_mysql.engine.transaction.queries import query_encoded, query_stream
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import BINARY
@@ -145,17 +145,14 @@ def use_mirror(session: Session) -> Iterator[None]:
 async def _start_encoding(
     column_count: int, tx: Transaction, sql: str, values: list[Any], **sources: Any
 ) -> AsyncIterator[RowBatch]:
-    stream = await query_projected(
+    stream = await query_encoded(
         tx,
         sql,
         values,
-        project=lambda _: (),
-        sql_cache={tuple(map(type, values)): sql},  # the SQL is final, so DuckDB need not be asked for its types
-        finish=lambda rows: encode_rows(rows, column_count),
+        encode=lambda batch: encode_rows(batch.column(0), column_count),
         batch_rows=_BATCH_ROWS,
         **sources,
     )
-    assert stream is not None
 
     async def yield_only_batch() -> AsyncIterator[RowBatch]:
         if stream.first is not None:

@@ -189,9 +189,9 @@ class ResponseWriter:
         return data
 
     def _encode(self, result: ResultSet, rows: Sequence[Sequence[Any]], out: list[Buffer], *, binary: bool) -> None:
-        plan = self._get_encoder(result)
-        encode = plan.binary_rows if binary else plan.text_rows
-        self.connection.sequence = encode(rows, self.connection.sequence, out)
+        connection = self.connection
+        data, connection.sequence = self._get_encoder(result).encode_rows(rows, connection.sequence, binary=binary)
+        out.append(data)
         if self.ctx.running is not None:
             self.ctx.running.rows_sent += len(rows)
 
@@ -286,13 +286,8 @@ class ResponseWriter:
                 await time_slice.yield_now()
             if self.ctx.kill_query:
                 raise mysql_error(1317)
-            before = len(out)
-            try:
-                self._encode(result, rows[start : start + step], out, binary=binary)
-            except BaseException:
-                del out[before:]
-                raise
-            size += sum(map(len, out[before:]))
+            self._encode(result, rows[start : start + step], out, binary=binary)
+            size += len(out[-1])
             if size >= CHUNK_BYTES:
                 self.connection.write(b"".join(out))
                 out.clear()

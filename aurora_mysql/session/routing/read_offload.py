@@ -16,18 +16,16 @@ from collections.abc import AsyncIterator, Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 import duckdb
-import numpy as np
 
 from aurora_mysql.catalog.column_conversion import parse_time_zone
 from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.time_slice import ensure_task
-from aurora_mysql.engine.transaction.queries import ProjectedStream, query_projected
+from aurora_mysql.engine.transaction.queries import EncodedStream, query_encoded
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import EncodedRows
-from aurora_mysql.sql.run.encoding.encoder import choose_encoder
+from aurora_mysql.sql.result import EncodedRows, choose_batch_rows, make_batch_encoder
 from aurora_mysql.sql.udf.diagnostics import Diagnostics
 from aurora_mysql.util.tcp_server import ConnectionServer
 
@@ -98,30 +96,25 @@ class ReadServer(ConnectionServer):
         if engine.is_writer or engine.catalog.version != request.version or not by_id.keys() >= set(request.tables):
             writer.write(encode_frame(NOT_NOW, None))
             return
-        encoder = choose_encoder(request.columns, binary=request.binary)
         tx = engine.begin(ctx, autocommit=True)
         tx.expects_long = True
         try:
-            stream = await query_projected(
+            stream = await query_encoded(
                 tx,
                 request.sql,
                 params,
                 tables=[by_id[table_id] for table_id in request.tables],
-                project=encoder.project,
-                finish=encoder.finish,
-                batch_rows=encoder.batch_rows,
-                sql_cache={},
+                encode=make_batch_encoder(request.columns, is_binary=request.binary),
+                batch_rows=choose_batch_rows(request.columns),
             )
-            if stream is not None and not engine.case_stats.are_valid(request.assumed):
+            if not engine.case_stats.are_valid(request.assumed):
                 await stream.aclose()
-                stream = None
-            if stream is None:
                 writer.write(encode_frame(NOT_NOW, None))
                 return
             try:
                 batches = _single_batch(stream) if stream.is_complete else aiter(stream)
                 async for rows in batches:
-                    writer.write(encode_frame(ROWS, [rows.bounds.astype("<i8").tobytes(), rows.data]))
+                    writer.write(encode_frame(ROWS, [rows.bounds, rows.data]))
                     await writer.drain()
             finally:
                 await stream.aclose()
@@ -136,7 +129,7 @@ class ReadServer(ConnectionServer):
             await tx.rollback()
 
 
-async def _single_batch(stream: ProjectedStream[EncodedRows]) -> AsyncIterator[EncodedRows]:
+async def _single_batch(stream: EncodedStream[EncodedRows]) -> AsyncIterator[EncodedRows]:
     if stream.first is not None:
         yield stream.first
 
@@ -152,7 +145,7 @@ class ReadOffloadClient:
         self._token, self._readers = token, readers
         self._running: Counter[str] = Counter()
 
-    async def read(self, ctx: SessionContext, request: ReadRequest) -> ProjectedStream[EncodedRows] | None:
+    async def read(self, ctx: SessionContext, request: ReadRequest) -> EncodedStream[EncodedRows] | None:
         readers = self._readers()
         if not readers or not request.is_serializable:
             return None
@@ -179,7 +172,7 @@ class ReadOffloadClient:
                 self._running[reader_id] -= 1
                 query.close()
 
-        return ProjectedStream(stream.first, False, batches())
+        return EncodedStream(stream.first, False, batches())
 
 
 class _RemoteQuery:
@@ -199,7 +192,7 @@ class _RemoteQuery:
         if self._writer is not None:
             self._writer.close()
 
-    async def begin(self, port: int, token: str, request: ReadRequest) -> ProjectedStream[EncodedRows] | None:
+    async def begin(self, port: int, token: str, request: ReadRequest) -> EncodedStream[EncodedRows] | None:
         """Send the request and return its rows, or None if the reader declines or disconnects before replying."""
         self._ctx.on_kill.append(self._abort)
         try:
@@ -215,11 +208,11 @@ class _RemoteQuery:
             return None
         kind, rows = first
         if kind == DONE:
-            return ProjectedStream(None, True, _no_batches())
+            return EncodedStream(None, True, _no_batches())
         second = await self._read_batch(reader)
         if second is None:
-            return ProjectedStream(rows, True, _no_batches())
-        return ProjectedStream(rows, False, self._stream_batches(reader, rows, second))
+            return EncodedStream(rows, True, _no_batches())
+        return EncodedStream(rows, False, self._stream_batches(reader, rows, second))
 
     async def _stream_batches(
         self, reader: asyncio.StreamReader, first: EncodedRows, second: EncodedRows
@@ -252,11 +245,11 @@ class _RemoteQuery:
         kind, body = await read_frame(reader, limit_bytes=_MAX_FRAME_BYTES)
         if kind == ROWS:
             bounds, data = body
-            return kind, EncodedRows(bytearray(data), np.frombuffer(bounds, dtype="<i8"))
+            return kind, EncodedRows(bytearray(data), bounds)
         if kind == DONE:
             for level, errno, text in body:
                 self._ctx.warn(level, errno, text)
-            return kind, EncodedRows(bytearray(), np.zeros(1, dtype=np.int64))
+            return kind, EncodedRows(bytearray(), bytes(8))
         if kind == ERROR:
             raise MySQLError(*body)
         if kind == DUCKDB_ERROR:

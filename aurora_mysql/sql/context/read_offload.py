@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from aurora_mysql.engine.transaction.queries import ProjectedStream
+from aurora_mysql.engine.transaction.queries import EncodedStream
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import EncodedRows, ResultColumn
 
@@ -68,7 +68,7 @@ class ReadRequest:
 class ReadOffloader(Protocol):
     """Runs a lowered SELECT on a reader instance."""
 
-    async def read(self, ctx: SessionContext, request: ReadRequest) -> ProjectedStream[EncodedRows] | None:
+    async def read(self, ctx: SessionContext, request: ReadRequest) -> EncodedStream[EncodedRows] | None:
         """Return the rows, or None without side effects if no reader can run the query now.
 
         Raises:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.admission import LONG_QUERY_S
-from aurora_mysql.engine.transaction.queries import ProjectedStream
+from aurora_mysql.engine.transaction.queries import EncodedStream
 from aurora_mysql.engine.transaction.read_view import begins_with_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
@@ -43,7 +43,7 @@ async def try_offload(
     ctx: SessionContext,
     tx: Transaction,
     params: Sequence[Value],
-) -> ProjectedStream[EncodedRows] | None:
+) -> EncodedStream[EncodedRows] | None:
     """Run the query on a reader that has applied all current commits. Return None if it must run locally.
 
     Raises:

@@ -13,7 +13,6 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import MySQLError, StalePlanError
 from aurora_mysql.session.mysql.protocol.results import ResultEncoder
-from aurora_mysql.session.mysql.protocol.text_encoding import to_text
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.sql.result import EncodedResult, EncodedRows, ResultColumn
@@ -23,6 +22,7 @@ from aurora_mysql.sql.statements.select.select_plan import ENCODING_THRESHOLD_RO
 from tests.golden.select.data import ROWS, TABLES
 from tests.support.engine_world import MemoryVolume
 from tests.support.query_session import QuerySession, parse
+from tests.support.result_encoding import column_encoder
 from tests.support.schema_session import SchemaSession
 
 
@@ -90,7 +90,7 @@ class Golden:
 
 
 def format_cell(value: Any, column: Any) -> str:
-    data = to_text(value, column, "utf-8")
+    data = Reader(column_encoder(column)(value)).lenenc_bytes()
     return data.decode("latin-1") if column.collation_id == 63 and isinstance(value, bytes) else data.decode()
 
 

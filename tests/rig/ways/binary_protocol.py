@@ -11,8 +11,7 @@ import pymysql
 from pymysql.constants import COMMAND, FIELD_TYPE, FLAG
 from pymysql.protocol import EOFPacketWrapper, FieldDescriptorPacket, OKPacketWrapper
 
-from aurora_mysql.catalog.values.text_format import format_fixed
-from aurora_mysql.session.mysql.protocol.text_encoding import format_double, format_float
+from aurora_mysql.catalog.values.text_format import format_digits, format_double, format_fixed
 from tests.rig.observation import (
     CONNECTION_LOST_ERRORS,
     LostConnection,
@@ -28,7 +27,10 @@ _INTEGER_BYTES = {
     FIELD_TYPE.TINY: 1, FIELD_TYPE.SHORT: 2, FIELD_TYPE.YEAR: 2, FIELD_TYPE.INT24: 4, FIELD_TYPE.LONG: 4,
     FIELD_TYPE.LONGLONG: 8,
 }  # fmt: skip
-_FLOATS = {FIELD_TYPE.FLOAT: ("<f", format_float), FIELD_TYPE.DOUBLE: ("<d", format_double)}
+_FLOATS = {
+    FIELD_TYPE.FLOAT: ("<f", lambda number: format_digits(f"{number:.5e}")),
+    FIELD_TYPE.DOUBLE: ("<d", format_double),
+}
 #: The `decimals` value of a column without a fixed scale.
 _ANY_DECIMALS = 31
 

@@ -4,7 +4,7 @@ use crate::key::with_canonical;
 use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value};
 
 /// `SCALE` in `catalog/values/wide_decimal.py`.
-const WIDE_SCALE: usize = 30;
+pub const WIDE_SCALE: usize = 30;
 
 /// An Arrow array without an offset. Numbers have 64 bits, dates 32, and strings have 64-bit offsets.
 pub struct Column<'a> {

@@ -25,6 +25,7 @@ mod postgresql;
 mod python;
 mod quarantine;
 mod redo;
+mod result;
 mod routing;
 mod rows;
 mod session;

@@ -1,77 +1,35 @@
-//! Encodes result rows as packets of MySQL's text and binary protocols.
-
-use crate::value::Value;
+//! Writes the headers and the length-encoded strings of MySQL's packets.
 
 pub const HEADER_BYTES: usize = 4;
-const TEXT_NULL: u8 = 0xfb;
+const MAX_PAYLOAD_BYTES: usize = 0xff_ffff;
 
-/// How the values of a result column are sent.
-#[derive(Clone, Copy)]
-pub enum Format {
-    /// An integer as decimal digits.
-    Digits,
-    /// An integer in this many bytes.
-    Signed(usize),
-    Unsigned(usize),
-    /// UTF-8 text or bytes, unchanged.
-    String,
+pub fn append_string(out: &mut Vec<u8>, data: &[u8]) {
+    let length = (data.len() as u64).to_le_bytes();
+    match data.len() {
+        0..251 => out.push(length[0]),
+        251..0x1_0000 => out.extend([0xfc, length[0], length[1]]),
+        0x1_0000..0x100_0000 => out.extend([0xfd, length[0], length[1], length[2]]),
+        _ => out.extend([0xfe].into_iter().chain(length)),
+    }
+    out.extend_from_slice(data);
 }
 
-/// Builds the packet of one row at a time.
-pub struct RowPacket {
-    pub data: Vec<u8>,
-    is_binary: bool,
-    prefix_bytes: usize,
-}
-
-impl RowPacket {
-    pub fn new(columns: usize, is_binary: bool) -> Self {
-        let prefix_bytes = HEADER_BYTES + if is_binary { 1 + (columns + 2).div_ceil(8) } else { 0 };
-        Self { data: Vec::with_capacity(256), is_binary, prefix_bytes }
-    }
-
-    pub fn start(&mut self) {
-        self.data.clear();
-        self.data.resize(self.prefix_bytes, 0);
-    }
-
-    /// Appends the value of a column. Returns false, and appends nothing, if `format` doesn't cover the value.
-    pub fn append(&mut self, column: usize, format: Format, value: Value) -> bool {
-        match (format, value) {
-            (_, Value::Null) if self.is_binary => {
-                self.data[HEADER_BYTES + 1 + (column + 2) / 8] |= 1 << ((column + 2) % 8);
-            }
-            (_, Value::Null) => self.data.push(TEXT_NULL),
-            (Format::Digits, Value::Int(number)) => self.append_string(itoa::Buffer::new().format(number).as_bytes()),
-            (Format::Signed(size), Value::Int(number)) if matches!(number >> (8 * size - 1), 0 | -1) => {
-                self.data.extend_from_slice(&number.to_le_bytes()[..size]);
-            }
-            (Format::Unsigned(size), Value::Int(number)) if number >> (8 * size) == 0 => {
-                self.data.extend_from_slice(&number.to_le_bytes()[..size]);
-            }
-            (Format::String, Value::Text(data) | Value::Bytes(data)) => self.append_string(data),
-            _ => return false,
+/// Fills in the header at `start` for the payload that follows it, and splits a payload of 16 MiB or more.
+pub fn finish_packet(out: &mut Vec<u8>, start: usize, sequence: &mut u8) {
+    let mut make_header = |length: usize| {
+        let header = (length as u32 | u32::from(*sequence) << 24).to_le_bytes();
+        *sequence = sequence.wrapping_add(1);
+        header
+    };
+    let length = (out.len() - start - HEADER_BYTES).min(MAX_PAYLOAD_BYTES);
+    out[start..start + HEADER_BYTES].copy_from_slice(&make_header(length));
+    if length == MAX_PAYLOAD_BYTES {
+        let rest = out.split_off(start + HEADER_BYTES + length);
+        let full_parts = rest.chunks_exact(MAX_PAYLOAD_BYTES);
+        // The last part is sent even if it is empty, because it marks the end.
+        for part in full_parts.clone().chain([full_parts.remainder()]) {
+            out.extend(make_header(part.len()));
+            out.extend_from_slice(part);
         }
-        true
-    }
-
-    pub fn append_string(&mut self, data: &[u8]) {
-        let (marker, size) = match data.len() {
-            0..251 => (None, 1),
-            251..0x1_0000 => (Some(0xfc), 2),
-            0x1_0000..0x100_0000 => (Some(0xfd), 3),
-            _ => (Some(0xfe), 8),
-        };
-        self.data.extend(marker);
-        self.data.extend_from_slice(&(data.len() as u64).to_le_bytes()[..size]);
-        self.data.extend_from_slice(data);
-    }
-
-    /// Returns the packet. The caller must not send one of 16 MiB or more, which would have to be split.
-    pub fn finish(&mut self, sequence: u8) -> &[u8] {
-        let length = self.data.len() - HEADER_BYTES;
-        self.data[..3].copy_from_slice(&length.to_le_bytes()[..3]);
-        self.data[3] = sequence;
-        &self.data
     }
 }

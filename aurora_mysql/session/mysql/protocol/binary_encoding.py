@@ -1,21 +1,17 @@
-"""Encode result rows and decode parameters in the binary protocol of prepared statements."""
+"""Decode parameters in the binary protocol of prepared statements."""
 
 from __future__ import annotations
 
 import math
 import struct
-from collections.abc import Callable, Sequence
-from datetime import date, datetime, time, timedelta
+from collections.abc import Sequence
+from datetime import date, datetime, timedelta
 from decimal import Decimal, InvalidOperation
-from typing import Any
 
-from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.session.mysql.protocol import constants, text_encoding
+from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.wire import Reader, malformed
-from aurora_mysql.sql.result import ResultColumn, Value
-
-BinaryEncoder = Callable[[Any], bytes]
+from aurora_mysql.sql.result import Value
 
 _INT_SIZES = {
     constants.TYPE_TINY: 1,
@@ -40,131 +36,6 @@ _BINARY_PARAMS = frozenset(
     )
 )
 UNSIGNED_PARAM = 0x8000
-
-
-def column_encoder(column: ResultColumn, codec: str) -> BinaryEncoder:
-    """Return the encoder for the non-NULL values of one column. The encoder raises 1690 for a number, and ValueError
-    for any other value, that does not fit the column's type."""
-    size = _INT_SIZES.get(column.type_code)
-    if size is not None:
-        return _make_integer_encoder(size, unsigned=_is_unsigned(column))
-    if column.type_code == constants.TYPE_FLOAT:
-        return lambda value: struct.pack("<f", _to_finite_float(value))
-    if column.type_code == constants.TYPE_DOUBLE:
-        return lambda value: struct.pack("<d", _to_finite_float(value))
-    if column.type_code in _TEMPORAL:
-        return lambda value: _encode_datetime(value)
-    if column.type_code == constants.TYPE_TIME:
-        return lambda value: _encode_time(value)
-    return text_encoding.column_encoder(column, codec)
-
-
-def _is_unsigned(column: ResultColumn) -> bool:
-    return bool(column.flags & constants.FLAG_UNSIGNED) or column.type_code == constants.TYPE_YEAR
-
-
-def _to_finite_float(value: Any) -> float:
-    if not math.isfinite(number := float(value)):
-        raise mysql_error(1690, "DOUBLE", "expression")
-    return number
-
-
-def _make_integer_encoder(size: int, *, unsigned: bool) -> BinaryEncoder:
-    minimum = 0 if unsigned else -(1 << 8 * size - 1)
-    limit = 1 << (8 * size if unsigned else 8 * size - 1)
-
-    def encode(value: Any) -> bytes:
-        if value.__class__ is int and minimum <= value < limit:
-            encoded: bytes = value.to_bytes(size, "little", signed=not unsigned)
-            return encoded
-        if not minimum <= (integer := int(value)) < limit:  # the client would decode a different number
-            raise mysql_error(1690, "BIGINT UNSIGNED" if unsigned else "BIGINT", "expression")
-        return integer.to_bytes(size, "little", signed=not unsigned)
-
-    return encode
-
-
-def _encode_datetime(value: Any) -> bytes:
-    if isinstance(value, str):
-        parsed = _parse_temporal(value)
-        if parsed is None:  # zero dates ('0000-00-00') have no Python value
-            return b"\0"
-        value = parsed
-    if isinstance(value, datetime):
-        day = struct.pack("<HBB", value.year, value.month, value.day)
-        if value.microsecond:
-            clock = struct.pack("<BBBI", value.hour, value.minute, value.second, value.microsecond)
-        elif value.hour or value.minute or value.second:
-            clock = struct.pack("<BBB", value.hour, value.minute, value.second)
-        else:
-            clock = b""
-        return bytes((len(day) + len(clock),)) + day + clock
-    if isinstance(value, ZeroDate):
-        return _encode_zero_date(value)
-    if isinstance(value, date):
-        return b"\4" + struct.pack("<HBB", value.year, value.month, value.day)
-    raise ValueError(f"not a date: {value!r}")
-
-
-def _encode_zero_date(value: ZeroDate) -> bytes:
-    if value.is_zero and not value.clock:
-        return b"\0"
-    body = struct.pack("<HBB", value.year, value.month, value.day)
-    if value.clock:
-        seconds, us = divmod(value.clock, 1_000_000)
-        body += struct.pack("<BBB", seconds // 3600, seconds // 60 % 60, seconds % 60)
-        body += struct.pack("<I", us) if us else b""
-    return bytes((len(body),)) + body
-
-
-def _parse_temporal(text: str) -> datetime | None:
-    try:
-        return datetime.fromisoformat(text)
-    except ValueError:
-        return None
-
-
-def _encode_time(value: Any) -> bytes:
-    if isinstance(value, str):
-        value = _parse_time(value)
-    if isinstance(value, time):
-        value = timedelta(hours=value.hour, minutes=value.minute, seconds=value.second, microseconds=value.microsecond)
-    if not isinstance(value, timedelta):
-        raise ValueError(f"not a time: {value!r}")
-    negative = value < timedelta(0)
-    if negative:
-        value = -value
-    if not value:
-        return b"\0"
-    minutes, seconds = divmod(value.seconds, 60)
-    hours, minutes = divmod(minutes, 60)
-    if value.microseconds:
-        return struct.pack("<BBIBBBI", 12, negative, value.days, hours, minutes, seconds, value.microseconds)
-    return struct.pack("<BBIBBB", 8, negative, value.days, hours, minutes, seconds)
-
-
-def _parse_time(text: str) -> timedelta:
-    negative = text.startswith("-")
-    hours, minutes, seconds = text.lstrip("-").split(":")
-    delta = timedelta(hours=int(hours), minutes=int(minutes), seconds=float(seconds))
-    return -delta if negative else delta
-
-
-def binary_row(row: Sequence[Value], encoders: Sequence[BinaryEncoder]) -> bytes:
-    """Encode one row: a zero byte, the NULL bitmap (offset by 2 bits) and the values."""
-    count = len(encoders)
-    nulls = 0
-    parts: list[bytes] = [b"", b""]
-    bit = 4
-    for value, encode in zip(row, encoders, strict=False):
-        if value is None:
-            nulls |= bit
-        else:
-            parts.append(encode(value))
-        bit <<= 1
-    parts[0] = b"\0"
-    parts[1] = nulls.to_bytes((count + 9) // 8, "little")
-    return b"".join(parts)
 
 
 def read_parameters(

@@ -6,7 +6,7 @@ A query with INTO or a named lock first tries its row program here.
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Hashable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
@@ -18,7 +18,7 @@ from aurora_mysql.engine.transaction.queries import (
     STREAM_BATCH_ROWS,
     QueryStream,
     query_columns,
-    query_projected,
+    query_encoded,
     query_stream,
     run_query,
 )
@@ -32,8 +32,16 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.row_calls import sleep
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
-from aurora_mysql.sql.result import EncodedResult, EncodedRows, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.run.encoding.encoder import choose_encoder
+from aurora_mysql.sql.result import (
+    EncodedResult,
+    EncodedRows,
+    Result,
+    ResultColumn,
+    ResultSet,
+    Value,
+    choose_batch_rows,
+    make_batch_encoder,
+)
 from aurora_mysql.sql.run.offload import can_offload, try_offload
 from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.run.session_calls import run_session_calls
@@ -49,7 +57,7 @@ if TYPE_CHECKING:
 
 _Batch = TypeVar("_Batch", list[Any], EncodedRows)
 
-#: Vectorized wire encoding pays off from this number of rows on.
+#: Fetching a result as Arrow batches pays off from this number of rows on.
 ENCODING_THRESHOLD_ROWS = 10_000
 #: A join without ORDER BY that scans more combinations of rows is streamed in any order, instead of being sorted.
 MAX_SORTED_JOIN_ROWS = 500_000
@@ -96,8 +104,6 @@ class SelectPlan:
     was_slow: bool = False
     #: The row count of the last execution, or None before the first.
     last_rows: int | None = None
-    #: The cached SQL that encodes the rows, for the text and the binary protocol.
-    encoding_sql: tuple[dict[Hashable, str], dict[Hashable, str]] = field(default_factory=lambda: ({}, {}))
 
     @cached_property
     def exact(self) -> SelectPlan | None:
@@ -127,7 +133,7 @@ class SelectPlan:
         try:
             await self._lock_rows(ctx, tx, params)
             with self._track_slowness(tx):
-                result = await self._try_rows(ctx, tx, params) or await self._run_encoded(ctx, tx, params, may_offload)
+                return await self._try_rows(ctx, tx, params) or await self._run_encoded(ctx, tx, params, may_offload)
         except (duckdb.Error, StalePlanError) as error:
             if self.exact is not None and self._was_too_optimistic(error):
                 return await self.exact.run_packed(ctx, tx, params)
@@ -136,7 +142,6 @@ class SelectPlan:
             if isinstance(error, StalePlanError):
                 raise
             raise map_duckdb_error(error) from error
-        return await self.run(ctx, tx, params) if result is None else result
 
     async def _drop_large_sort(self) -> None:
         """Stop sorting a join that has become too large for that, and for the row executor."""
@@ -145,10 +150,9 @@ class SelectPlan:
             return
         if math.prod([await self.services.engine.table_sizes.rows(one) for one in sort.scanned]) > MAX_SORTED_JOIN_ROWS:
             query.sql, query.optional_sort = sort.unsorted_sql, None
-            self.encoding_sql = {}, {}
 
     async def _expects_many_rows(self, tx: Transaction) -> bool:
-        """Return True if the last result, or else the table sizes, justify the setup cost of vectorized encoding."""
+        """Return True if the last result, or else the table sizes, justify the setup cost of Arrow batches."""
         if self.last_rows is not None:
             return self.last_rows >= ENCODING_THRESHOLD_ROWS
         sizes = self.services.engine.table_sizes
@@ -192,8 +196,8 @@ class SelectPlan:
 
     async def _run_encoded(
         self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], may_offload: bool
-    ) -> Result | None:
-        """Run the query with vectorized encoding, on a reader if `may_offload`. Return None for an unsupported type."""
+    ) -> Result:
+        """Run the query and encode its Arrow batches, on a reader if `may_offload`."""
         select, columns = self.select, self.columns
         assert columns is not None
         await self._drop_large_sort()
@@ -202,22 +206,16 @@ class SelectPlan:
             stream = await try_offload(select, columns, self.services, ctx, tx, params)
         newest = stream is not None or self._avoids_view(tx)
         if stream is None:
-            binary = ctx.wire_format == "binary"
-            encoder = choose_encoder(columns, binary=binary)
-            stream = await query_projected(
+            stream = await query_encoded(
                 tx,
                 select.sql,
                 bind_sources(select.sources, ctx, tx, params, later=True),
                 tables=select.tables,
-                project=encoder.project,
-                finish=encoder.finish,
-                batch_rows=encoder.batch_rows,
+                encode=make_batch_encoder(columns, is_binary=ctx.wire_format == "binary"),
+                batch_rows=choose_batch_rows(columns),
                 latest=newest or self.latest,
                 relations=await load_system_tables(select.relations, ctx, self.services, params),
-                sql_cache=self.encoding_sql[binary],
             )
-        if stream is None:
-            return None
         stale = self._staleness_error(tx, newest)
         if stale is not None:
             async for _ in stream:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
-from aurora_mysql.engine.transaction.queries import query_projected, run_query
+from aurora_mysql.engine.transaction.queries import query_encoded, run_query
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, World, insert, until, with_world
 
@@ -96,10 +96,7 @@ def test_streamed_query_is_abandoned_too(tmp_path: Path) -> None:
         ctx = w.session()
         tx = w.begin(ctx)
         sql = "SELECT CASE WHEN range < 500000 THEN range ELSE deaf(range) END FROM range(1000000)"
-        stream = await query_projected(
-            tx, sql, tables=[], project=lambda _: [], finish=len, batch_rows=2048, sql_cache={}
-        )  # fmt: skip
-        assert stream is not None
+        stream = await query_encoded(tx, sql, tables=[], encode=len, batch_rows=2048)
 
         async def read() -> int:
             return sum([rows async for rows in stream])

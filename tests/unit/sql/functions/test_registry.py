@@ -15,7 +15,6 @@ from typing import Any
 import pytest
 
 from aurora_mysql.errors import MySQLError, StalePlanError
-from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.functions.builtins import FUNCTIONS
 from aurora_mysql.sql.functions.registry import Function, Volatility
@@ -24,6 +23,7 @@ from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.select.planner import plan_select
 from tests.support.query_session import QuerySession, parse, rows_in
+from tests.support.result_encoding import column_encoder
 from tests.support.schema_session import SchemaSession, with_session
 
 _STRINGS = [
@@ -143,7 +143,7 @@ async def in_duckdb(session: QuerySession, calls: Sequence[str], ids: Sequence[i
         tx = session.engine.begin(session.ctx, autocommit=True)
         try:
             rows = await rows_in(await plan.run(session.ctx, tx, ()))
-            return [column_encoder(column, "utf-8") for column in plan.columns], rows
+            return [column_encoder(column) for column in plan.columns], rows
         except StalePlanError:  # The column statistics were not known yet.
             continue
         finally:

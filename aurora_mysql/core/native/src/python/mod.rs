@@ -15,6 +15,7 @@ mod plan;
 mod postgresql;
 mod quarantine;
 mod redo;
+mod result;
 mod routing;
 mod rows;
 mod session;
@@ -64,6 +65,7 @@ mod _native {
         postgresql::{PostgresqlCodec, PostgresqlCommand, make_postgresql_template},
         quarantine::{StatementIdentity, watch_quarantine},
         redo::{NetChange, decode_changes, encode_change},
+        result::PacketEncoder,
         routing::{
             Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,
             may_commit,

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, timedelta
+import random
+from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
 import pytest
 
-from aurora_mysql.session.mysql.protocol import binary_encoding, charsets, text_encoding
+from aurora_mysql.catalog.values.text_format import format_digits, format_double, format_fixed
+from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.session.mysql.protocol import binary_encoding, charsets
 from aurora_mysql.session.mysql.protocol import constants as c
+from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.wire import Reader, frames, lenenc_bytes
 from aurora_mysql.sql.result import ResultColumn
+from tests.support.result_encoding import UTF8, column_encoder
 
 
-def text(value: Any, type_code: int = c.TYPE_VAR_STRING, codec: str = "utf-8", **more: Any) -> bytes:
+def text(value: Any, type_code: int = c.TYPE_VAR_STRING, collation: str = UTF8, **more: Any) -> bytes:
     column = ResultColumn("c", type_code, **more)
-    encoded = text_encoding.column_encoder(column, codec)(value)
+    encoded = column_encoder(column, collation)(value)
     if encoded == b"\xfb":
         return b"NULL"
     return Reader(encoded).lenenc_bytes()
@@ -42,7 +47,7 @@ def text(value: Any, type_code: int = c.TYPE_VAR_STRING, codec: str = "utf-8", *
     ],
 )
 def test_double_is_formatted_like_mysql(value: float, expected: str) -> None:
-    assert text_encoding.format_double(value) == expected
+    assert text(value, c.TYPE_DOUBLE).decode() == expected
 
 
 @pytest.mark.parametrize(
@@ -50,7 +55,16 @@ def test_double_is_formatted_like_mysql(value: float, expected: str) -> None:
     [(1.5, "1.5"), (0.1, "0.1"), (16777216.0, "16777200"), (123456.789, "123457"), (1e20, "1e20"), (1e-7, "0.0000001")],
 )
 def test_float_is_formatted_like_mysql(value: float, expected: str) -> None:
-    assert text_encoding.format_float(value) == expected
+    assert text(value, c.TYPE_FLOAT).decode() == expected
+
+
+def test_random_numbers_are_formatted_as_string_conversions_do() -> None:
+    rng = random.Random(1)
+    for _ in range(2000):
+        value = rng.choice((1, -1)) * rng.getrandbits(rng.choice((8, 24, 53))) * 2.0 ** rng.randint(-70, 20)
+        assert text(value, c.TYPE_DOUBLE).decode() == format_double(value)
+        assert text(value, c.TYPE_FLOAT).decode() == format_digits(f"{value:.5e}")
+        assert text(value, c.TYPE_DOUBLE, decimals=3).decode() == format_fixed(value, 3)
 
 
 @pytest.mark.parametrize(
@@ -78,6 +92,12 @@ def test_float_is_formatted_like_mysql(value: float, expected: str) -> None:
         ("héllo", c.TYPE_VAR_STRING, {}, "héllo".encode()),
         ("x" * 300, c.TYPE_VAR_STRING, {}, b"x" * 300),
         ("raw\udcff", c.TYPE_VAR_STRING, {}, b"raw\xff"),
+        (Decimal("-99.995" + "0" * 27), c.TYPE_NEWDECIMAL, {"decimals": 2}, b"-100.00"),
+        (Decimal("1.4" + "9" * 29), c.TYPE_NEWDECIMAL, {}, b"1"),
+        (Decimal("1.5"), c.TYPE_NEWDECIMAL, {"flags": c.FLAG_ZEROFILL, "length_bytes": 5}, b"001.5"),
+        (ZeroDate(2024, 0, 15, 1000), c.TYPE_DATETIME, {"decimals": 3}, b"2024-00-15 00:00:00.001"),
+        (datetime(2024, 1, 2, tzinfo=UTC), c.TYPE_DATETIME, {}, b"2024-01-02 00:00:00"),
+        ("[\r\t\r1.50]", c.TYPE_JSON, {}, b"[1.50]"),
         (b"bin", c.TYPE_BLOB, {}, b"bin"),
         ("0000-00-00", c.TYPE_DATE, {}, b"0000-00-00"),
     ],
@@ -87,7 +107,7 @@ def test_text_protocol_encodes_each_type(value: Any, type_code: int, more: dict[
 
 
 def test_result_charset_replaces_unrepresentable_characters() -> None:
-    assert text("é€漢", codec="cp1252") == "é€".encode("cp1252") + b"?"
+    assert text("é€漢", collation="latin1_swedish_ci") == "é€".encode("cp1252") + b"?"
 
 
 @pytest.mark.parametrize(
@@ -104,6 +124,12 @@ def test_result_charset_replaces_unrepresentable_characters() -> None:
         (datetime(2024, 2, 29), c.TYPE_DATETIME, 0, b"\4\xe8\7\2\x1d"),
         (datetime(2024, 2, 29, 1, 2, 3), c.TYPE_DATETIME, 0, b"\7\xe8\7\2\x1d\1\2\3"),
         ("0000-00-00 00:00:00", c.TYPE_DATETIME, 0, b"\0"),
+        (ZeroDate(0, 0, 0), c.TYPE_DATE, 0, b"\0"),
+        (ZeroDate(2024, 0, 3, 5), c.TYPE_DATETIME, 0, b"\x0b\xe8\7\0\3\0\0\0\5\0\0\0"),
+        ("-25:02:03.000004", c.TYPE_TIME, 0, b"\x0c\1\1\0\0\0\1\2\3\4\0\0\0"),
+        ("12", c.TYPE_TINY, 0, b"\x0c"),
+        (Decimal("-1.0"), c.TYPE_TINY, 0, b"\xff"),
+        (Decimal("1.5"), c.TYPE_FLOAT, 0, b"\0\0\xc0?"),
         (timedelta(0), c.TYPE_TIME, 0, b"\0"),
         (timedelta(days=-1, seconds=3661), c.TYPE_TIME, 0, b"\x08\1" + bytes(4) + b"\x16\x3a\x3b"),
         ("ab", c.TYPE_VAR_STRING, 0, b"\2ab"),
@@ -111,7 +137,7 @@ def test_result_charset_replaces_unrepresentable_characters() -> None:
 )
 def test_binary_protocol_encodes_each_type(value: Any, type_code: int, flags: int, expected: bytes) -> None:
     column = ResultColumn("c", type_code, flags=flags)
-    encoded = binary_encoding.column_encoder(column, "utf-8")(value)
+    encoded = column_encoder(column, binary=True)(value)
     if isinstance(value, timedelta) and value:
         assert encoded == b"\x08\1" + bytes(4) + bytes((22, 58, 59))
     else:
@@ -120,9 +146,9 @@ def test_binary_protocol_encodes_each_type(value: Any, type_code: int, flags: in
 
 def test_binary_row_null_bitmap_has_an_offset_of_two() -> None:
     columns = [ResultColumn(f"c{i}", c.TYPE_TINY) for i in range(8)]
-    encoders = [binary_encoding.column_encoder(column, "utf-8") for column in columns]
     row = [None, 1, 1, 1, 1, 1, 1, None]
-    assert binary_encoding.binary_row(row, encoders) == b"\0" + bytes((0b100, 0b10)) + b"\1" * 6
+    packet, _ = ResultEncoder(columns, UTF8).encode_rows([row], 0, binary=True)
+    assert packet[4:] == b"\0" + bytes((0b100, 0b10)) + b"\1" * 6
 
 
 def test_parameter_types_are_remembered() -> None:

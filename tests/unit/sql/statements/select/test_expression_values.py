@@ -12,12 +12,12 @@ import pytest
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import MySQLError, StalePlanError
-from aurora_mysql.session.mysql.protocol.text_encoding import column_encoder
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.select.planner import plan_select
 from tests.support.query_session import QuerySession, parse
+from tests.support.result_encoding import column_encoder
 from tests.support.schema_session import SchemaSession, with_session
 
 CREATE = """CREATE TABLE t (id INT PRIMARY KEY, n INT, u INT UNSIGNED, big BIGINT, c DECIMAL(10,2), f DOUBLE,
@@ -168,7 +168,7 @@ def split_cases(text: str) -> list[str]:
 
 
 def encode_rows(rows: list[Any], columns: list[ResultColumn]) -> list[list[bytes]]:
-    encoders = [column_encoder(column, "utf-8") for column in columns]
+    encoders = [column_encoder(column) for column in columns]
     return [[encode(value) for encode, value in zip(encoders, row, strict=True)] for row in rows]
 
 

@@ -1,4 +1,4 @@
-"""Test that binary protocol rows encoded with numpy equal the row encoder's output byte for byte."""
+"""Test that Arrow batches and Python values give the same rows in the binary protocol."""
 
 from __future__ import annotations
 
@@ -9,42 +9,17 @@ from typing import Any
 import duckdb
 import pytest
 
-from aurora_mysql.engine.rows.duckdb_values import convert_fetched
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.protocol import constants
-from aurora_mysql.session.mysql.protocol.binary_encoding import column_encoder
-from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import ZEROFILL
-from aurora_mysql.sql.run.encoding.binary_rows import pack_structs, row_struct
-from aurora_mysql.sql.udf import registry
+from tests.support.result_encoding import column_encoder, encode_both_ways
 
 
 @pytest.fixture(scope="module")
 def duck() -> Any:
-    import aurora_mysql.sql.udf.numeric
-    import aurora_mysql.sql.udf.temporal
-
-    assert aurora_mysql.sql.udf.numeric and aurora_mysql.sql.udf.temporal
-    connection = duckdb.connect()
-    registry.install(connection)
-    yield connection
-    connection.close()
-
-
-def encode_both_ways(duck: Any, sql: str, columns: list[ResultColumn], batch_rows: int = 2048) -> tuple[bytes, bytes]:
-    plan = ResultEncoder(columns, "utf8mb4_0900_ai_ci")
-    relation = duck.sql(sql)
-    types = [str(kind) for kind in relation.types]
-    projections = row_struct(columns, types)
-    assert projections is not None
-    packed: list[Any] = []
-    sequence = 7
-    for batch in relation.project(*projections).to_arrow_reader(batch_rows):
-        sequence = plan.encoded_rows(pack_structs(batch.column(0), columns), sequence, packed)
-    encoded: list[Any] = []
-    assert plan.binary_rows(convert_fetched(duck.execute(sql).fetchall(), types), 7, encoded) == sequence
-    return b"".join(packed), b"".join(encoded)
+    with duckdb.connect() as connection:
+        yield connection
 
 
 INTEGERS = ["0", "1", "-1", "127", "-128", "255"]
@@ -83,21 +58,24 @@ CASES: list[tuple[str, int, list[str], dict[str, int]]] = [
     ("TIMESTAMP", constants.TYPE_DATETIME, [f"{zero}::TIMESTAMP + INTERVAL 3661000005 MICROSECOND" for zero in ZERO],
      {}),
     ("TIMESTAMP", constants.TYPE_DATETIME, [f"{zero}::TIMESTAMP" for zero in ZERO], {}),
+    ("INTERVAL", constants.TYPE_TIME, ["'0 seconds'", "'-838:59:59'", "'1 month 1 day 02:03:04.5'"], {}),
+    ("VARCHAR", constants.TYPE_DATE, ["'2024-02-29'", "'0000-00-00'"], {}),
+    ("HUGEINT", constants.TYPE_LONGLONG, INTEGERS, {}),
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize(("kind", "code", "values", "more"), CASES)
-def test_each_type_matches_row_encoder(
+def test_each_type_matches_python_values(
     duck: Any, kind: str, code: int, values: list[str], more: dict[str, int]
 ) -> None:
     column = ResultColumn("v", code, **more)  # type: ignore[arg-type]
     for given in (values, ["NULL", *values, "NULL"], ["NULL"]):
         rows = ", ".join(f"(CAST({value} AS {kind}))" for value in given)
-        packed, encoded = encode_both_ways(duck, f"SELECT v AS c1 FROM (VALUES {rows}) t(v)", [column])
+        packed, encoded = encode_both_ways(duck, f"SELECT v AS c1 FROM (VALUES {rows}) t(v)", [column], binary=True)
         assert packed == encoded
 
 
-def test_many_columns_and_batches_match_row_encoder(duck: Any) -> None:
+def test_many_columns_and_batches_match_python_values(duck: Any) -> None:
     """Cover all NULL patterns, a multi-byte NULL bitmap, and batches that start at an offset in Arrow's arrays."""
     random.seed(5)
     kinds = [("BIGINT", constants.TYPE_LONG), ("VARCHAR", constants.TYPE_VAR_STRING), ("DOUBLE", constants.TYPE_DOUBLE)]
@@ -114,19 +92,13 @@ def test_many_columns_and_batches_match_row_encoder(duck: Any) -> None:
         for n, (kind, _) in enumerate(chosen)
     ]
     columns = [ResultColumn(f"c{n}", code) for n, (_, code) in enumerate(chosen)]
-    packed, encoded = encode_both_ways(duck, f"SELECT {', '.join(parts)} FROM range(5000) t(i)", columns, 700)
+    packed, encoded = encode_both_ways(duck, f"SELECT {', '.join(parts)} FROM range(5000) t(i)", columns, binary=True)
     assert packed == encoded
 
 
-def test_unsupported_types_are_declined(duck: Any) -> None:
-    for code, kind in (
-        (constants.TYPE_TIME, "INTERVAL"),
-        (constants.TYPE_DATE, "VARCHAR"),
-        (constants.TYPE_LONGLONG, "HUGEINT"),
-    ):
-        assert row_struct([ResultColumn("v", code)], [kind]) is None
-    with pytest.raises(OverflowError):
-        encode_both_ways(duck, "SELECT 256::BIGINT AS c1", [ResultColumn("v", constants.TYPE_TINY)])
+def test_out_of_range_number_in_batch_raises_error(duck: Any) -> None:
+    with pytest.raises(MySQLError, match="1690"):
+        encode_both_ways(duck, "SELECT 256::BIGINT", [ResultColumn("v", constants.TYPE_TINY)], binary=True)
 
 
 @pytest.mark.parametrize(
@@ -134,4 +106,4 @@ def test_unsupported_types_are_declined(duck: Any) -> None:
 )
 def test_out_of_range_number_raises_error(code: int, value: float) -> None:
     with pytest.raises(MySQLError, match="1690"):
-        column_encoder(ResultColumn("a", code, 63, 0, 0), "utf-8")(value)
+        column_encoder(ResultColumn("a", code, 63, 0, 0), binary=True)(value)

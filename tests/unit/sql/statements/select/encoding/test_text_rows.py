@@ -1,4 +1,4 @@
-"""Test that text protocol rows encoded by DuckDB equal the row encoder's output byte for byte."""
+"""Test that Arrow batches and Python values give the same rows in the text protocol."""
 
 from __future__ import annotations
 
@@ -7,40 +7,17 @@ from typing import Any
 import duckdb
 import pytest
 
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.protocol import constants as c
-from aurora_mysql.session.mysql.protocol.results import ResultEncoder
 from aurora_mysql.session.mysql.protocol.wire import Reader
 from aurora_mysql.sql.result import ResultColumn
-from aurora_mysql.sql.run.encoding.text_rows import pack, row_projections
-from aurora_mysql.sql.udf import registry
+from tests.support.result_encoding import encode_both_ways
 
 
 @pytest.fixture(scope="module")
 def duck() -> Any:
-    import aurora_mysql.sql.udf.numeric
-
-    assert aurora_mysql.sql.udf.numeric
-    connection = duckdb.connect()
-    registry.install(connection)
-    yield connection
-    connection.close()
-
-
-def encode_both_ways(duck: Any, sql: str, columns: list[ResultColumn]) -> tuple[bytes, bytes]:
-    """Return a query's row packets as encoded by DuckDB and by the row encoder."""
-    plan = ResultEncoder(columns, "utf8mb4_0900_ai_ci")
-    relation = duck.sql(sql)
-    projections = row_projections(columns, [str(kind) for kind in relation.types])
-    assert projections is not None
-    packed: list[Any] = []
-    sequence = 7
-    for projection in projections:
-        relation = relation.project(projection)
-    for batch in relation.to_arrow_reader(2048):
-        sequence = plan.encoded_rows(pack(batch.column(0), len(columns)), sequence, packed)
-    encoded: list[Any] = []
-    assert plan.text_rows(duck.execute(sql).fetchall(), 7, encoded) == sequence
-    return b"".join(packed), b"".join(encoded)
+    with duckdb.connect() as connection:
+        yield connection
 
 
 def values(kind: str, *texts: str) -> str:
@@ -106,6 +83,12 @@ FLOATS = [
         ("DECIMAL(12,2)", {"type_code": c.TYPE_NEWDECIMAL, "decimals": 2}, ["0", "1.5", "-9999999999.99"]),
         ("DECIMAL(5,5)", {"type_code": c.TYPE_NEWDECIMAL, "decimals": 5}, ["0", "0.5", "-0.00001"]),
         ("DECIMAL(38,0)", {"type_code": c.TYPE_NEWDECIMAL}, ["0", "'99999999999999999999999999999999999999'"]),
+        ("DECIMAL(38,38)", {"type_code": c.TYPE_NEWDECIMAL, "decimals": 30}, ["0", "-0.5"]),
+        ("BIGNUM", {"type_code": c.TYPE_NEWDECIMAL, "decimals": 30}, ["0", "-300", "repeat('1234567', 13)"]),
+        ("BIGNUM", {"type_code": c.TYPE_NEWDECIMAL, "decimals": 2}, ["1", "'-' || repeat('9', 60)"]),
+        ("INTEGER[]", {"type_code": c.TYPE_VAR_STRING}, ["[1, 2]"]),
+        *((kind, {"type_code": c.TYPE_LONG}, ["1", "-128"]) for kind in ("TINYINT", "SMALLINT")),
+        *((kind, {"type_code": c.TYPE_LONG}, ["1", "255"]) for kind in ("UTINYINT", "USMALLINT", "UINTEGER")),
         ("DOUBLE", {"type_code": c.TYPE_DOUBLE, "decimals": 31}, DOUBLES),
         ("DOUBLE", {"type_code": c.TYPE_DOUBLE, "decimals": 3}, ["0", "2.0005", "-0.0004", "1e30", "123.4565"]),
         ("FLOAT", {"type_code": c.TYPE_FLOAT, "decimals": 31}, FLOATS),
@@ -127,12 +110,12 @@ FLOATS = [
         ("BLOB", {"type_code": c.TYPE_BLOB, "collation_id": 63}, ["''", r"'\x00\xFF\x7F'", "'abc'"]),
     ],
 )
-def test_values_match_row_encoder(duck: Any, kind: str, column: dict[str, Any], texts: list[str]) -> None:
+def test_values_match_python_values(duck: Any, kind: str, column: dict[str, Any], texts: list[str]) -> None:
     packed, encoded = encode_both_ways(duck, values(kind, *texts), [ResultColumn("v", **column)])
     assert packed == encoded
 
 
-@pytest.mark.parametrize("size", [0, 123, 124, 250, 251, 16_383, 16_384, 65_535, 65_536, 2_097_151, 2_097_152])
+@pytest.mark.parametrize("size", [0, 250, 251, 65_535, 65_536])
 @pytest.mark.parametrize("kind", ["VARCHAR", "BLOB"])
 def test_every_length_prefix_size_is_encoded(duck: Any, size: int, kind: str) -> None:
     text = ResultColumn("v", c.TYPE_VAR_STRING)
@@ -159,14 +142,10 @@ def test_nulls_in_every_position_are_encoded(duck: Any) -> None:
 def test_packets_of_sixteen_megabytes_are_split(duck: Any) -> None:
     """Cover a row of exactly one frame (followed by an empty frame), a row of two frames, and a short row."""
     columns = [ResultColumn("v", c.TYPE_VAR_STRING)]
-    sql = "SELECT repeat('a', 16777206) AS c1 UNION ALL SELECT repeat('b', 16777300) UNION ALL SELECT 'c'"
-    relation = duck.sql(sql)
-    for projection in row_projections(columns, ["VARCHAR"]) or ():
-        relation = relation.project(projection)
-    strings = relation.to_arrow_table().column(0).combine_chunks()
-    out: list[Any] = []
-    assert ResultEncoder(columns, "utf8mb4_0900_ai_ci").encoded_rows(pack(strings, 1), 254, out) == (254 + 5) % 256
-    packets, payloads, sequence = Reader(b"".join(out)), [b""], 254
+    sql = "SELECT repeat('a', 16777211) AS c1 UNION ALL SELECT repeat('b', 16777300) UNION ALL SELECT 'c'"
+    packed, encoded = encode_both_ways(duck, sql, columns)
+    assert packed == encoded
+    packets, payloads, sequence = Reader(packed), [b""], 254
     while packets.remaining:
         size = packets.uint(3)
         assert packets.uint(1) == sequence
@@ -174,7 +153,7 @@ def test_packets_of_sixteen_megabytes_are_split(duck: Any) -> None:
         payloads[-1] += packets.take(size)
         if size < 0xFFFFFF:
             payloads.append(b"")
-    assert [Reader(p).lenenc_bytes() for p in payloads[:-1]] == [b"a" * 16777206, b"b" * 16777300, b"c"]
+    assert [Reader(p).lenenc_bytes() for p in payloads[:-1]] == [b"a" * 16777211, b"b" * 16777300, b"c"]
 
 
 def test_binary_columns_between_strings_are_encoded(duck: Any) -> None:
@@ -186,23 +165,5 @@ def test_binary_columns_between_strings_are_encoded(duck: Any) -> None:
 
 def test_infinity_is_an_error(duck: Any) -> None:
     for decimals in (31, 2):
-        relation = duck.sql("SELECT 'inf'::DOUBLE AS c1")
-        for projection in row_projections([ResultColumn("v", c.TYPE_DOUBLE, decimals=decimals)], ["DOUBLE"]) or ():
-            relation = relation.project(projection)
-        with pytest.raises(duckdb.Error, match="AURORA:1690:DOUBLE"):
-            relation.fetchall()
-
-
-def test_short_columns_use_one_byte_length_prefix(duck: Any) -> None:
-    """Only a table column's declared length guarantees that a one-byte length prefix is enough."""
-    for chars, table in ((30, "t"), (31, "t"), (30, "")):
-        column = ResultColumn("v", c.TYPE_VAR_STRING, length_bytes=chars * 4, org_table=table)
-        length = chars if table else 200
-        lengths = f"(VALUES (0), (1), ({length}), (NULL)) t(n)"
-        packed, encoded = encode_both_ways(duck, f"SELECT repeat('語', n) AS c1 FROM {lengths}", [column])
-        assert packed == encoded
-
-
-def test_unsupported_types_are_left_to_row_encoder() -> None:
-    for kind in ("INTEGER[]", "STRUCT(a INTEGER)", "DECIMAL(38,38)", "TIMESTAMP WITH TIME ZONE"):
-        assert row_projections([ResultColumn("v", c.TYPE_VAR_STRING)], [kind]) is None
+        with pytest.raises(MySQLError, match="1690"):
+            encode_both_ways(duck, "SELECT 'inf'::DOUBLE", [ResultColumn("v", c.TYPE_DOUBLE, decimals=decimals)])

@@ -1,1 +1,0 @@
-"""Vectorized encoding of result rows as protocol packets."""
