@@ -707,6 +707,40 @@ def split_literals(sql: str) -> tuple[tuple[str, ...], list[Any], bool] | None:
     """Return the fields of `Cut`, or None if the text must be tokenized."""
 
 @final
+class TextRows:
+    """The rows of a VALUES list or of delimited text. Large texts are read without the GIL."""
+
+    @staticmethod
+    def read_values(text: bytes) -> tuple[TextRows, int, int] | None:
+        """Return the literals of the rows that `text` starts with, the end of the first row and that of the last.
+
+        Return None if the text must be tokenized. It is UTF-8, encoded with surrogatepass.
+        """
+    @staticmethod
+    def read_lines(
+        text: bytes, delimiters: Sequence[bytes], lines_to_skip: int, is_last: bool
+    ) -> tuple[TextRows, int, int]:
+        """Return the complete lines, their end, and how many lines remain to be skipped.
+
+        `delimiters` are the field terminator, the quote, the escape character, the line prefix and the line terminator.
+        """
+    def __len__(self) -> int: ...
+    @property
+    def width(self) -> int:
+        """The number of values in the first row."""
+    @property
+    def size_bytes(self) -> int: ...
+    def build_columns(self, are_binary: Sequence[bool]) -> list[tuple[list[bytes], bool]] | None:
+        """Return the buffers of an Arrow string or binary array for each column, and whether it has a number.
+
+        Return None for a row of another width, invalid text, a binary literal or an expression.
+        """
+    def list_literals(self, start: int, stop: int, hex_class: type[bytes]) -> list[Any]:
+        """Return the literals of a slice of the rows, as one list."""
+    def list_lines(self, start: int, stop: int, errors: str) -> list[list[str | None]]:
+        """Return the fields of a slice of the lines. `errors` is the error handler for invalid UTF-8."""
+
+@final
 class CopyFiles:
     """Holds a copy's segment and fence open for a `JournalThread`, with descriptors of its own."""
 

@@ -18,7 +18,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.interruption import is_transaction_outcome
-from aurora_mysql.sql.context.plan import Plan, make_runtime_context
+from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
@@ -46,7 +46,6 @@ from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
-from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.insert_rows import try_read_rows
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
@@ -59,8 +58,6 @@ from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.interpreter import call
-from aurora_mysql.sql.statements.dml.bulk.values_scanner import ScannedValues, scan
-from aurora_mysql.sql.statements.dml.insert import InsertPlan
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.transactions import statements as verbs
@@ -71,12 +68,8 @@ from aurora_mysql.util.redaction import statement_prefix
 log = logging.getLogger(__name__)
 
 
-#: A longer INSERT (in characters) is scanned for rows that can be loaded as columns.
-BULK_INSERT_THRESHOLD = 32_768
 #: Naming more result columns than this would block the event loop for about 10 ms.
 _WIDE_RESULT_THRESHOLD = 1000
-#: The first row of a bulk INSERT must end within this many characters.
-_MAX_FIRST_ROW_LENGTH = 32_768
 
 _KEEP_WARNINGS = list_keywords(Trait.KEEPS_WARNINGS)
 
@@ -94,21 +87,11 @@ class Executor(SessionOperations):
 
     async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
         """Yield one result per statement in `sql`."""
-        if len(sql) > BULK_INSERT_THRESHOLD and ctx.settings.backslash_escapes and _may_have_many_rows(sql):
-            scanned = await asyncio.to_thread(scan, sql)
-            if scanned is not None:
-                yield await self._run_scanned(ctx, sql, scanned)
-                return
-        long = len(sql) > LONG_SQL_THRESHOLD
-        row_list = None
-        if len(sql) > LONGEST_CHARS and ctx.settings.backslash_escapes and cut(sql) is None:
-            row_list = await asyncio.to_thread(try_read_rows, sql) if long else try_read_rows(sql)
-        if row_list is not None:
-            (first,) = self.planning.split(ctx, row_list.first)
-            first.is_first_row = True
-            if parameterize(first).row_params == row_list.width:
-                first.text, first.row_values = sql, row_list.values
-                yield await self.run(ctx, first)
+        long, mode = len(sql) > LONG_SQL_THRESHOLD, ctx.settings.sql_mode
+        if len(sql) > LONGEST_CHARS and cut(sql) is None:
+            insert = await asyncio.to_thread(try_read_rows, sql, mode) if long else try_read_rows(sql, mode)
+            if insert is not None:
+                yield await self.run(ctx, insert)
                 return
         statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
         if not statements:
@@ -137,40 +120,6 @@ class Executor(SessionOperations):
                         yield result
             else:
                 yield await self.run(ctx, statement, text=only)
-
-    async def _run_scanned(self, ctx: SessionContext, sql: str, scanned: ScannedValues) -> Result:
-        """Run a long INSERT whose rows were already scanned into columns."""
-        first = self.planning.split(ctx, scanned.first)[0]
-        first.is_first_row = True
-
-        async def run_unscanned(ctx: SessionContext, tx: Transaction) -> Result:
-            cached, params = await self.planning.plan_in_thread(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
-            return await cached.plan.run(ctx, tx, params)
-
-        async def work() -> Result:
-            for _ in range(MAX_REPLANS):
-                cached, params = self.planning.plan(ctx, first)
-                self.planning.check_privileges(ctx, cached)
-                plan: Plan = cached.plan
-                if isinstance(plan, InsertPlan):
-                    plan = ScannedInsert(plan, scanned, run_unscanned)
-                else:
-                    return await self._run(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
-                ctx.warnings.clear()  # those of an earlier attempt
-                _warn_about_forms(ctx, find_form_warnings(first))
-                user_variables = ctx.user_variables.copy()
-                try:
-                    return await run_plan(self.services, ctx, plan, params)
-                except StalePlanError:
-                    continue
-                except (MySQLError, duckdb.Error) as error:
-                    if not needs_wide_decimals(ctx, error):
-                        raise
-                with using_wide_decimals(ctx, user_variables, 0):
-                    return await self._run(ctx, (await self.planning.split_in_thread(ctx, sql))[0])
-            raise mysql_error(1412)
-
-        return await self._run_tracked(ctx, first.type, counter_of(first.type), sql, work())
 
     # -- stored programs ------------------------------------------------------------------------------------------
 
@@ -425,8 +374,9 @@ class Executor(SessionOperations):
             cached, params = await self.planning.plan_any(ctx, statement)
             self.planning.check_privileges(ctx, cached)
             catalog = self.engine.catalog
+            plan = cached.plan if statement.rows is None else ScannedInsert(cached.plan, statement.rows)
             try:
-                result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
+                result = await run_plan(self.services, ctx, plan, params, statement.text)
             except StalePlanError:
                 continue
             except (MySQLError, duckdb.Error) as error:
@@ -538,9 +488,3 @@ def _record_error(ctx: SessionContext, failed: MySQLError | RecursionError) -> M
     ctx.warn("Error", error.errno, error.message)
     ctx.row_count = -1
     return error
-
-
-def _may_have_many_rows(sql: str) -> bool:
-    """Return True if a bulk scan is worth trying: the first row is short and has no binary literal or hint."""
-    first = sql[:_MAX_FIRST_ROW_LENGTH]
-    return ")" in first[first.upper().find("VALUES") :] and "_binary" not in first and "/*+" not in first

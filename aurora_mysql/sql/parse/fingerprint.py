@@ -128,16 +128,12 @@ def _extract_row_alias(statement: Statement) -> None:
 def parameterize(statement: Statement) -> Fingerprint:
     """Extract a statement's literals and return its fingerprint."""
     if statement.type in ("INSERT", "REPLACE"):
-        values, is_first = statement.row_values, statement.is_first_row
+        is_first = statement.rows is not None
         statement = normalize_insert(statement)
         _extract_row_alias(statement)
         fingerprint = _try_collapse_rows(statement, is_first=is_first) or _extract_literals(statement)
         fingerprint.flags, fingerprint.row_alias = statement.flags, statement.row_alias
         fingerprint.row_columns = statement.row_columns
-        if values is not None:
-            width, last = fingerprint.row_params, fingerprint.row_params + fingerprint.tail_params
-            fingerprint.params = [*values[:width], *fingerprint.params[width:last], *values[width:]]
-            fingerprint.rows = len(values) // width
         fingerprint.key = " ".join((*statement.flags, statement.row_alias, *statement.row_columns, fingerprint.key))
         return fingerprint
     return _extract_literals(statement)

@@ -31,6 +31,7 @@ mod rows;
 mod session;
 mod socket;
 mod store;
+mod text_rows;
 mod tls;
 mod transaction;
 mod value;

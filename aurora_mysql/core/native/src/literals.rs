@@ -67,9 +67,16 @@ impl<'a> Query<'a> {
         values.collect()
     }
 
+    /// Empties the query, and keeps its memory.
+    pub fn clear(&mut self) {
+        self.key.clear();
+        self.literals.clear();
+        self.has_unusual_spelling = false;
+    }
+
     /// Adds the token at the start of `text` to the key, and returns its length.
     #[inline]
-    fn read_token(&mut self, text: &'a [u8]) -> Option<usize> {
+    pub fn read_token(&mut self, text: &'a [u8]) -> Option<usize> {
         let length = match text {
             [b'\'' | b'"', ..] => return self.read_string(text),
             [b'`', rest @ ..] => rest.iter().position(|&byte| byte == b'`')?.checked_add(2)?,
@@ -116,20 +123,11 @@ impl<'a> Query<'a> {
     }
 
     fn read_string(&mut self, text: &'a [u8]) -> Option<usize> {
-        let ((&quote, mut rest), mut has_escapes) = (text.split_first()?, false);
-        let after = loop {
-            match rest.get(rest.iter().position(|&byte| byte == quote || byte == b'\\')?..)? {
-                [first, after @ ..] if *first == quote && after.first() != Some(&quote) => break after,
-                escape => (rest, has_escapes) = (escape.get(2..)?, true),
-            }
-        };
-        let length = text.len().checked_sub(after.len())?;
-        let [_, inner @ .., _] = text.get(..length)? else { return None };
-        let value = if has_escapes { unescape(inner, quote).into() } else { inner.into() };
-        self.has_unusual_spelling |= has_escapes || quote == b'"';
+        let (&quote, (value, after)) = (text.first()?, split_string(text)?);
+        self.has_unusual_spelling |= matches!(value, Cow::Owned(_)) || quote == b'"';
         // With ANSI_QUOTES, double quotes enclose a name.
         self.add(if quote == b'"' { b'q' } else { b's' }, Literal::Text(value));
-        Some(length)
+        text.len().checked_sub(after.len())
     }
 
     fn read_number(&mut self, text: &'a [u8]) -> Option<usize> {
@@ -191,7 +189,7 @@ fn find_savepoint_name(sql: &[u8]) -> Option<(usize, &[u8])> {
     (is_word && is_numbered).then_some((start, name))
 }
 
-fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
+pub fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
     str::from_utf8(text).ok()?.parse().ok()
 }
 
@@ -201,7 +199,7 @@ fn count_while(text: &[u8], test: fn(&u8) -> bool) -> usize {
 }
 
 #[inline]
-fn split_while(text: &[u8], test: fn(&u8) -> bool) -> (&[u8], &[u8]) {
+pub fn split_while(text: &[u8], test: fn(&u8) -> bool) -> (&[u8], &[u8]) {
     text.split_at(count_while(text, test))
 }
 
@@ -240,21 +238,45 @@ fn is_end(mut text: &[u8]) -> bool {
     }
 }
 
+/// Returns the value of the string at the start of `text`, which is borrowed if it has no escapes, and the text after it.
+#[inline]
+pub fn split_string(text: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
+    let ((&quote, mut rest), mut has_escapes) = (text.split_first()?, false);
+    let after = loop {
+        match rest.get(memchr::memchr2(quote, b'\\', rest)?..)? {
+            [first, after @ ..] if *first == quote && after.first() != Some(&quote) => break after,
+            escape => (rest, has_escapes) = (escape.get(2..)?, true),
+        }
+    };
+    let length = text.len().checked_sub(after.len())?;
+    let [_, inner @ .., _] = text.get(..length)? else { return None };
+    let value = if has_escapes { unescape(inner, quote).into() } else { inner.into() };
+    Some((value, after))
+}
+
 fn unescape(text: &[u8], quote: u8) -> Vec<u8> {
     let (mut value, mut bytes) = (Vec::with_capacity(text.len()), text.iter().copied());
     while let Some(byte) = bytes.next() {
         let escaped = if byte == b'\\' || byte == quote { bytes.next() } else { None };
         match escaped {
             None => value.push(byte),
-            Some(b'0') => value.push(0),
-            Some(b'b') => value.push(0x08),
-            Some(b'n') => value.push(b'\n'),
-            Some(b'r') => value.push(b'\r'),
-            Some(b't') => value.push(b'\t'),
-            Some(b'Z') => value.push(0x1a),
             Some(wildcard @ (b'%' | b'_')) => value.extend([b'\\', wildcard]),
-            Some(other) => value.push(other),
+            Some(other) => value.push(resolve_escape(other)),
         }
     }
     value
+}
+
+/// Returns the byte that `escaped` stands for after an escape character.
+#[inline]
+pub fn resolve_escape(escaped: u8) -> u8 {
+    match escaped {
+        b'0' => 0,
+        b'b' => 0x08,
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        b'Z' => 0x1a,
+        other => other,
+    }
 }

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
 
+from aurora_mysql.core._native import TextRows
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
@@ -56,8 +57,7 @@ class Statement:
         type: the first word in upper case, such as SELECT.
         bound_positions: the indexes of the tokens that replaced a ``?``.
         numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
-        is_first_row: `tokens` has only the first row of a multi-row INSERT.
-        row_values: the values of all rows of such an INSERT, if they are known.
+        rows: the literals of all rows of a large INSERT, whose `tokens` have only the first row.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
     """
 
@@ -70,8 +70,7 @@ class Statement:
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
     bound_positions: frozenset[int] = frozenset()
-    is_first_row: bool = False
-    row_values: list[Value] | None = None
+    rows: TextRows | None = None
     hints: tuple[tuple[int, str], ...] = ()
     numeric_placeholders: frozenset[int] = frozenset()
 
@@ -169,7 +168,7 @@ def split(
             tokens.append("`" + text[1:-1].replace('""', '"').replace("`", "``") + "`")
         elif kind == "string":
             value = unescape(text[1:-1], text[0], backslash=backslash)
-            raw = _raw_bytes(value) if has_invalid and has_invalid_bytes(value) else None
+            raw = encode_in_slices(value, "surrogateescape") if has_invalid and has_invalid_bytes(value) else None
             if raw is None:
                 current.literals[len(tokens)] = ("s", value)
                 tokens.append(text)
@@ -296,8 +295,8 @@ def _apply_edits(sql: str, begin: int, end: int, spans: list[tuple[int, int, str
     return "".join((*parts, sql[begin:end]))
 
 
-def _slices(text: str) -> Iterator[str]:
-    return (text[offset : offset + SLICE_CHARS] for offset in range(0, len(text), SLICE_CHARS))
+def _slices(text: str, start: int = 0) -> Iterator[str]:
+    return (text[offset : offset + SLICE_CHARS] for offset in range(start, len(text), SLICE_CHARS))
 
 
 def has_invalid_bytes(text: str) -> bool:
@@ -312,9 +311,9 @@ def has_invalid_bytes(text: str) -> bool:
     return False
 
 
-def _raw_bytes(text: str) -> bytes:
-    """Encode `text` as UTF-8, restoring its invalid bytes."""
-    return b"".join([part.encode("utf-8", "surrogateescape") for part in _slices(text)])
+def encode_in_slices(text: str, errors: str, start: int = 0) -> bytes:
+    """Encode ``text[start:]`` as UTF-8, without holding the GIL for long."""
+    return b"".join([part.encode("utf-8", errors) for part in _slices(text, start)])
 
 
 def _hexadecimal(raw: bytes | bytearray | memoryview) -> str:

@@ -1,42 +1,49 @@
-"""The plan for a large INSERT that was scanned into columns, with a fallback to the general path."""
+"""The plan for a large INSERT whose rows the core has read."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
 
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.core._native import TextRows
+from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Result, ResultColumn, Value
-from aurora_mysql.sql.statements.dml.bulk.values_scanner import ScannedValues
+from aurora_mysql.sql.statements.dml.bulk import insert as bulk_insert
+from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
+
+#: About this much of the rows becomes Python values between checks of the time slice.
+_STEP_BYTES = 32 << 10
 
 
 class ScannedInsert:
-    """A `Plan` that wraps `plan`, built from the first row. `fallback` runs the full statement in a transaction."""
+    """A `Plan` that runs `plan`, which was built from the first row, with all `rows`."""
 
     writes = True
     is_ddl = False
     needs_transaction = True
     cacheable = False
 
-    def __init__(
-        self,
-        plan: InsertPlan,
-        scanned: ScannedValues,
-        fallback: Callable[[SessionContext, Transaction], Awaitable[Result]],
-    ) -> None:
-        self._plan, self._scanned, self._fallback = plan, scanned, fallback
-        self.ignore = plan.ignore
+    def __init__(self, plan: Plan, rows: TextRows) -> None:
+        self._plan, self._rows = plan, rows
+        self.ignore = getattr(plan, "ignore", False)
         self.columns: list[ResultColumn] | None = None
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
-        plan, scanned = self._plan, self._scanned
-        result: Result | None = await plan.run_columns(ctx, tx, scanned.columns, scanned.numbers, params)
-        if result is None and plan.params_per_row == len(scanned.columns):
-            literals = await asyncio.to_thread(scanned.to_literals)
-            if literals is not None:
-                width = plan.params_per_row
-                return await plan.run(ctx, tx, [*literals[:width], *params[width:], *literals[width:]])
-        return await self._fallback(ctx, tx) if result is None else result
+        plan, rows = self._plan, self._rows
+        if isinstance(plan, InsertPlan) and len(rows) >= min(bulk_insert.BULK_ROW_THRESHOLDS):
+            columns = await asyncio.to_thread(try_build_columns, rows, [False] * rows.width)
+            if columns is not None and (result := await plan.run_columns(ctx, tx, *columns, params)) is not None:
+                return result
+        literals, time_slice = list(params), TimeSlice(ctx)
+        step = max(1, len(rows) * _STEP_BYTES // rows.size_bytes)
+        for start in range(1, len(rows), step):
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            literals += rows.list_literals(start, start + step, BytesLiteral)
+        return await plan.run(ctx, tx, literals)

@@ -1,4 +1,4 @@
-"""Test that template matching of uniform INSERT rows gives the tokenizer's fingerprint and values."""
+"""Test that the reader of uniform INSERT rows gives the tokenizer's fingerprint and values."""
 
 from __future__ import annotations
 
@@ -6,13 +6,16 @@ import random
 
 import pytest
 
+from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_rows
-from aurora_mysql.sql.parse.tokens.statement import split
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 
 ALONE = [
     *("1", "-7", "'a'", "''", "'it''s, (5)'", "NULL", "null", "2.50", "-0.10", "-0.0", r"'ß \n\%\';'", "007"),
     *("_binary 'a'", "x'41ff'", "0x1", "_binary'\udcff\\'\udcfe'", "'\udcff'"),
+    *("- 0", "-0", "9" * 65, "-9223372036854775809", "0." + "3" * 40, "'\udcc3\udca9'", "_BINARY'é'", r"'\é\0\Z'"),
 ]
 #: Templates with placeholders for numbers and strings.
 EXPRESSIONS = [
@@ -46,20 +49,36 @@ def random_insert(rng: random.Random, rows: int = 16) -> str:
     return f"{rng.choice(['INSERT INTO', 'REPLACE'])} t VALUES {rng.choice([',', ', ']).join(listed)}{end}"
 
 
-def test_uniform_rows_match_tokenizer() -> None:
-    read = 0
-    for seed in range(400):
-        sql = random_insert(random.Random(seed))
-        found = try_read_rows(sql)
-        if found is None:
-            continue
-        read += 1
-        (first,) = split(found.first)
-        first.is_first_row, first.row_values = True, found.values
-        mine, wanted = parameterize(first), parameterize(split(sql)[0])
-        assert (mine.key, mine.rows, mine.row_params) == (wanted.key, wanted.rows, wanted.row_params), sql
-        assert list(map(repr, mine.params)) == list(map(repr, wanted.params)), sql
+def compare_with_tokenizer(sql: str, mode: SqlMode) -> bool:
+    """Return whether the reader accepts `sql`, and assert that it then agrees with the tokenizer."""
+    if (found := try_read_rows(sql, mode)) is None:
+        return False
+    assert found.rows is not None
+    (whole,) = split_in_mode(sql, mode)
+    mine, wanted = parameterize(found), parameterize(whole)
+    assert (mine.key, len(found.rows), mine.row_params) == (wanted.key, wanted.rows, wanted.row_params), sql
+    params = mine.params + found.rows.list_literals(1, len(found.rows), BytesLiteral)
+    assert [(type(one), repr(one)) for one in params] == [(type(one), repr(one)) for one in wanted.params], sql
+    return True
+
+
+@pytest.mark.parametrize("mode", [SqlMode(0), SqlMode.ANSI_QUOTES | SqlMode.PIPES_AS_CONCAT])
+def test_uniform_rows_match_tokenizer(mode: SqlMode) -> None:
+    assert all(compare_with_tokenizer(random_insert(random.Random(seed)), mode) for seed in range(200))
+
+
+def test_mutated_rows_are_declined_or_match_tokenizer() -> None:
+    pieces = [*"'\"`\\(),;?#-+.0ex \n\x0b\xa0\udcff", "", "/**/", "-- ", "NULL", "_binary"]
+    rng, read = random.Random(1), 0
+    for _ in range(2000):
+        sql = random_insert(rng, 18)
+        at = rng.randrange(sql.index("("), len(sql))
+        read += compare_with_tokenizer(sql[:at] + rng.choice(pieces) + sql[at + rng.randrange(2) :], SqlMode(0))
     assert read > 200
+
+
+def test_rows_without_backslash_escapes_are_left_to_tokenizer() -> None:
+    assert try_read_rows(r"INSERT INTO t VALUES ('a'), ('\n')", SqlMode.NO_BACKSLASH_ESCAPES) is None
 
 
 @pytest.mark.parametrize(
@@ -75,11 +94,14 @@ def test_uniform_rows_match_tokenizer() -> None:
         "INSERT INTO t VALUES (1, NOW()), (2, NOW()); SELECT 1",
         "INSERT INTO t VALUES (1, NOW()), (2, NOW()), ",
         "INSERT INTO t VALUES (1, NOW()), (2, NOW()",
-        "INSERT INTO t VALUES (1, NOW()), (2, NOW()) ON DUPLICATE KEY UPDATE a = 'it''s'",
+        "INSERT INTO t VALUES (1, NOW()), (2, NOW()) ON DUPLICATE KEY UPDATE a = 'open",
+        "INSERT INTO t VALUES (1), (2) ON DUPLICATE KEY UPDATE a = ?",
+        "INSERT INTO t VALUES (-0 /**/), (-1 /**/)",
+        "INSERT INTO t VALUES (-0\x0b), (-1\x0b)",
         "INSERT INTO t VALUES (NOW()), (NOW())",
         "INSERT INTO t VALUES (1, CONCAT('\udcff')), (1, CONCAT('a'))",
         "SELECT 1",
     ],
 )
 def test_other_rows_are_left_to_tokenizer(sql: str) -> None:
-    assert try_read_rows(sql) is None
+    assert try_read_rows(sql, SqlMode(0)) is None

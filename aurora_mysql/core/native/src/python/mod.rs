@@ -21,6 +21,7 @@ mod rows;
 mod session;
 mod statement;
 mod store;
+mod text_rows;
 mod tls;
 mod transaction;
 mod write_set;
@@ -74,6 +75,7 @@ mod _native {
         session::Session,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, LoadedRows, SavedTable, Store, Table},
+        text_rows::TextRows,
         tls::{TlsConfig, TlsError, TlsSession},
         transaction::Transaction,
         write_set::TableWrites,

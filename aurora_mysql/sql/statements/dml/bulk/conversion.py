@@ -19,6 +19,7 @@ import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES, Converter, to_text
+from aurora_mysql.core._native import TextRows
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
@@ -53,6 +54,17 @@ class Repeated(Sequence[Value]):
 
 #: A cast is tried on this many rows first. Arrow doesn't stop at a lossy value, and builds an error for each of them.
 _PROBED_ROWS = 1000
+
+
+def try_build_columns(rows: TextRows, are_binary: Sequence[bool]) -> tuple[list[Any], list[bool]] | None:
+    """Return Arrow arrays of strings or bytes and which of them have numbers, or None if the rows don't fit."""
+    if (columns := rows.build_columns(are_binary)) is None:
+        return None
+    arrays = [
+        pa.Array.from_buffers(pa.binary() if is_binary else pa.string(), len(rows), list(map(pa.py_buffer, buffers)))
+        for is_binary, (buffers, _) in zip(are_binary, columns, strict=True)
+    ]
+    return arrays, [has_number for _, has_number in columns]
 
 
 def try_convert_values(column: Column, values: Sequence[Value], convert: Converter, *, utc: bool) -> Any:

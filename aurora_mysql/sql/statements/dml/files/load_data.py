@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import duckdb
@@ -13,11 +14,13 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
+from aurora_mysql.core._native import TextRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import LOAD_S3_ROLE
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
+from aurora_mysql.sql.bind.written_columns import bind_written_column
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import for_column
@@ -28,9 +31,8 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated
+from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated, try_build_columns
 from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter
-from aurora_mysql.sql.statements.dml.files.csv_reader import ColumnReader
 from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader
 from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
 from aurora_mysql.sql.statements.dml.files.s3.requests import S3Requests
@@ -46,6 +48,8 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, get
 _CHUNK_BYTES = 1 << 20
 #: Bytes of input per vectorized insert.
 _BLOCK_BYTES = 4 << 20
+#: A longer block is split into lines in a thread.
+_MAX_INLINE_BYTES = 128 << 10
 #: Maximum line length, in characters.
 _MAX_LINE_LENGTH = 64 << 20
 _BINARY = {"binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob", "bit", *GEOMETRY_TYPES}
@@ -145,18 +149,11 @@ def _parse_fields(cursor: TokenCursor, table: Table) -> list[Column | str]:
         if token is not None and token.kind == "uservar":
             fields.append(_VARIABLE + str(cursor.next().value).strip("`").lower())
         else:
-            fields.append(_resolve_column(table, cursor.expect_ident()))
+            fields.append(bind_written_column(table, cursor.expect_ident()))
         if not cursor.accept_op(","):
             cursor.expect_op(")")
             break
     return fields or list(table.visible_columns)
-
-
-def _resolve_column(table: Table, name: str) -> Column:
-    column = table.column(name)
-    if column is None or column.name == HIDDEN_KEY:
-        raise mysql_error(1054, name, "field list")
-    return column
 
 
 def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, exp.Expression]]:
@@ -180,7 +177,7 @@ def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, 
             cursor.position += 1
         source = cursor.text_between(start, cursor.position)
         tree: Any = parse_one_mysql(f"SELECT {source}", ())
-        assignments.append((_resolve_column(table, name), tree.expressions[0].pop()))
+        assignments.append((bind_written_column(table, name), tree.expressions[0].pop()))
         if not cursor.accept_op(","):
             return assignments
 
@@ -255,19 +252,15 @@ class _Loader:
         self.not_null = [(i, f) for i, f in enumerate(fields) if isinstance(f, Column) and _needs_value(f)]
         self.expressions = plan.expressions
         self.begin_file()
-        self.line_end = load.delimiters.line_end.encode()
         self.pending: list[list[Any]] = []
         self.lines_read = 0
-        simple = self.is_direct and load.codec == "utf-8" and ColumnReader.supports(load.delimiters)
-        self.column_reader = (
-            ColumnReader(load.delimiters, self.width, self.binary) if simple and self.inserter.can_vectorize else None
-        )
+        self.loads_columns = self.is_direct and load.codec == "utf-8" and self.inserter.can_vectorize
         self.block = bytearray()
 
     def begin_file(self) -> None:
         """Start reading a file. IGNORE n LINES applies to each one."""
         load = self.load
-        self.reader = LineReader(load.delimiters, load.codec, load.skip_lines, limit_bytes=_MAX_LINE_LENGTH)
+        self.reader = LineReader(load.delimiters, load.codec, load.skip_lines, limit_chars=_MAX_LINE_LENGTH)
 
     async def consume(self, data: bytes | None) -> Ok | None:
         """Consume a chunk of the file. None marks the end of the file and returns the result.
@@ -287,81 +280,57 @@ class _Loader:
             self.ctx.statement_time = before
 
     async def _consume(self, data: bytes | None) -> Ok | None:
-        if self.column_reader is None:
-            await self._load_rows(data)
-        else:
-            self.block += data or b""
-            if len(self.block) >= _BLOCK_BYTES or data is None:
-                await self._load_block(self.column_reader)
-            if data is None:
-                await self._load_rows(None)
+        self.block += data or b""
+        # An incomplete line is read again with each block, so the blocks grow with it.
+        is_full = len(self.block) >= _BLOCK_BYTES
+        if data is None or is_full or (not self.loads_columns and len(self.block) > len(self.reader.incomplete_line)):
+            await self._load_block(is_last=data is None)
         if data is not None:
             return None
+        await self._insert_pending()
         result, counts, warnings = self.inserter.build_result(), self.inserter.counts, len(self.ctx.warnings)
         skipped = counts.duplicates - counts.deleted
         info = f"Records: {self.lines_read}  Deleted: {counts.deleted}  Skipped: {skipped}  Warnings: {warnings}"
         self.ctx.row_count = result.affected_rows
         return Ok(result.affected_rows, result.insert_id, info, min(warnings, 65535))
 
-    async def _load_block(self, columns: ColumnReader) -> None:
-        """Insert the buffered complete lines, vectorized if possible. An incomplete last line stays buffered."""
-        end = self.line_end
-        last = self.block.rfind(end)
-        split_at = last + len(end) if last >= 0 else 0
-        block = bytes(memoryview(self.block)[:split_at])
-        del self.block[:split_at]
-        if len(self.block) > _MAX_LINE_LENGTH:
-            raise mysql_error(1153)
-        at = 0
-        for _ in range(self.reader.lines_to_skip):
-            end_at = block.find(end, at)
-            at = len(block) if end_at < 0 else end_at + len(end)
-        if at:
-            self.pending += self.reader.feed(block[:at])
-            block = block[at:]
-        if block and self.reader.between_lines:
-            if self.pending:
+    async def _load_block(self, *, is_last: bool) -> None:
+        """Insert the complete lines as columns if possible, and otherwise in full batches of rows."""
+        block, self.block = self.block, bytearray()
+        read = partial(self.reader.read, block, is_last=is_last)
+        is_short = len(block) + len(self.reader.incomplete_line) <= _MAX_INLINE_BYTES
+        lines = read() if is_short else await asyncio.to_thread(read)
+        if lines and self.loads_columns and await self._try_insert_columns(lines):
+            self.lines_read += len(lines)
+            return
+        # The first slice completes the pending batch.
+        for start in range(-len(self.pending), len(lines), BATCH_ROWS):
+            self.pending += lines.list_lines(max(start, 0), start + BATCH_ROWS, self.reader.errors)
+            if len(self.pending) == BATCH_ROWS:
                 await self._insert_pending()
-            texts = await asyncio.get_running_loop().run_in_executor(None, columns.read_columns, block)
-            if texts is not None and await self.inserter.try_insert_columns(texts):
-                self.lines_read += len(texts[0])
-                return
-        await self._load_rows(block)
 
-    async def _load_rows(self, data: bytes | None) -> None:
-        """Parse `data` line by line, without vectorizing, and insert full batches. None marks the end of the file."""
-        if data is None:
-            if self.block:
-                self.pending += self.reader.feed(bytes(self.block))
-                self.block.clear()
-            self.pending += self.reader.finish()
-        else:
-            self.pending += self.reader.feed(data)
-        if data is None:
-            await self._insert_pending()
-        elif len(self.pending) >= BATCH_ROWS:
-            batched = len(self.pending) // BATCH_ROWS * BATCH_ROWS
-            rest, self.pending = self.pending[batched:], self.pending[:batched]
-            await self._insert_pending()
-            self.pending = rest
+    async def _try_insert_columns(self, lines: TextRows) -> bool:
+        await self._insert_pending()
+        columns = await asyncio.to_thread(try_build_columns, lines, [at in self.binary for at in range(self.width)])
+        return columns is not None and await self.inserter.try_insert_columns(columns[0])
 
     async def _insert_pending(self) -> None:
-        rows, self.pending = self.pending, []
-        for start in range(0, len(rows), BATCH_ROWS):
-            batch = rows[start : start + BATCH_ROWS]
-            time_slice, lines = TimeSlice(self.ctx), list[list[Any]]()
-            for row in batch:
-                if time_slice.is_over():
-                    await time_slice.yield_now()
-                lines.append(self._prepare_fields(row))
-            if self.is_direct:
-                await self.inserter.insert_rows(lines)
-            elif self.expressions:
-                columns = await self._apply_set_clause(lines)
-                if not await self.inserter.try_insert_columns(columns):
-                    await self.inserter.insert_rows(list(zip(*columns, strict=True)))
-            else:
-                await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
+        batch, self.pending = self.pending, []
+        if not batch:
+            return
+        time_slice, lines = TimeSlice(self.ctx), list[list[Any]]()
+        for row in batch:
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            lines.append(self._prepare_fields(row))
+        if self.is_direct:
+            await self.inserter.insert_rows(lines)
+        elif self.expressions:
+            columns = await self._apply_set_clause(lines)
+            if not await self.inserter.try_insert_columns(columns):
+                await self.inserter.insert_rows(list(zip(*columns, strict=True)))
+        else:
+            await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
 
     def _prepare_fields(self, row: list[Any]) -> list[Any]:
         """Return one line's values, one per declared field, and assign its user variables."""

@@ -154,7 +154,8 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
         monkeypatch.setattr(TableSizes, "rows", many)
         monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
         monkeypatch.setattr(insert, "BULK_ROW_THRESHOLDS", (1, 1))
-        monkeypatch.setattr(executor, "BULK_INSERT_THRESHOLD", 40)
+        monkeypatch.setattr(executor, "LONGEST_CHARS", 40)
+        monkeypatch.setattr(executor, "cut", lambda _: None)
         monkeypatch.setattr(PlanContext, "uses_row_store", False)
         return used
 

@@ -113,7 +113,7 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
 @pytest.fixture
 def by_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(insert, "uses_only_literals", lambda _: False)
-    monkeypatch.setattr(executor, "try_read_rows", lambda _: None)
+    monkeypatch.setattr(executor, "try_read_rows", lambda *_: None)
 
 
 @pytest.fixture
@@ -133,7 +133,8 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
             monkeypatch.setattr(kind, method, counted)
         monkeypatch.setattr(column_inserter, "BULK_ROW_THRESHOLDS", (1, 1))
         monkeypatch.setattr(insert, "MIN_BATCH_ROWS", 2)
-        for name in ("BULK_INSERT_THRESHOLD", "LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
+        monkeypatch.setattr(executor, "cut", lambda _: None)
+        for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
             monkeypatch.setattr(executor, name, 40)
         return used
 

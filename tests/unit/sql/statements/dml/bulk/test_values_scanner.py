@@ -7,8 +7,10 @@ import random
 import pytest
 
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.insert_rows import try_read_rows
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import split
-from aurora_mysql.sql.statements.dml.bulk.values_scanner import scan
+from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 
 
 def tokenize_rows(sql: str, width: int) -> list[list[str | None]]:
@@ -18,8 +20,11 @@ def tokenize_rows(sql: str, width: int) -> list[list[str | None]]:
 
 
 def scan_rows(sql: str) -> list[list[str | None]] | None:
-    found = scan(sql)
-    return None if found is None else [list(r) for r in zip(*(c.to_pylist() for c in found.columns), strict=True)]
+    found = try_read_rows(sql, SqlMode(0))
+    if found is None or found.rows is None:
+        return None
+    columns = try_build_columns(found.rows, [False] * found.rows.width)
+    return None if columns is None else [list(r) for r in zip(*(c.to_pylist() for c in columns[0]), strict=True)]
 
 
 @pytest.mark.parametrize(
@@ -27,6 +32,7 @@ def scan_rows(sql: str) -> list[list[str | None]] | None:
     [
         "INSERT INTO `t` VALUES (1,'a',NULL),(2,'b\\'c',2.50),(3,'',null);",
         "insert into d.t (`a`, b) values ('x,y','(z)'), ('it\\\\','\\n\\0\\Z\\%\\_'),\n('é 漢','😀')",
+        "INSERT INTO `a-b` VALUES (1, 'a''b')",
         "REPLACE INTO t VALUES ( 1 , 'a' ),( 22 , 'b' )",
         "INSERT IGNORE INTO t VALUES ('1'),('NULL'),('2')",
         "INSERT INTO t VALUES (1,'a''b',NULL,''''),(2,'),','x',''',('),(3,'\\r\\n\\\\n','\\\\\\\\n\\\\%','\\t\\'')",
@@ -39,18 +45,15 @@ def scan_rows(sql: str) -> list[list[str | None]] | None:
     ],
 )
 def test_simple_rows_match_tokenizer(sql: str) -> None:
-    found = scan(sql)
+    found = scan_rows(sql)
     assert found is not None
-    assert scan_rows(sql) == tokenize_rows(sql, len(found.columns))
-    assert [list(c) for c in tokenize_rows(found.first, len(found.columns))] == [
-        tokenize_rows(sql, len(found.columns))[0]
-    ]
+    assert found == tokenize_rows(sql, len(found[0]))
 
 
 @pytest.mark.parametrize(
     "sql",
     [
-        "INSERT INTO t VALUES (1, 'a''b')",
+        "INSERT INTO t VALUES (1, LOWER('a'))",
         "INSERT INTO t VALUES (1,'a'),(2)",
         "INSERT INTO t VALUES (1,'a'),(2,'b','c')",
         "INSERT INTO t VALUES (1,'a'),(2,DEFAULT)",
@@ -78,14 +81,13 @@ def test_simple_rows_match_tokenizer(sql: str) -> None:
     ],
 )
 def test_other_statements_are_declined(sql: str) -> None:
-    assert scan(sql) is None
+    assert scan_rows(sql) is None
 
 
 def test_random_statements_match_tokenizer() -> None:
     chosen = random.Random(3)
     pieces = ["a", "\\'", "\\\\", "\\n", "''", ",", "(", ")", "é", " ", '"', "-- ", "NULL", ";"]
     weights = [8, 2, 2, 1, 0.1, 2, 1, 1, 2, 2, 1, 0.5, 1, 0.5]
-    read = 0
     for _ in range(3000):
         rows = []
         for _ in range(chosen.randint(1, 4)):
@@ -93,8 +95,4 @@ def test_random_statements_match_tokenizer() -> None:
             number = chosen.choice(["1", "-25", "0.50", "NULL", "12345678901234567890"])
             rows.append(f"({number},'{text}')")
         sql = "INSERT INTO t VALUES " + chosen.choice([",", ", ", ",\n"]).join(rows)
-        found = scan_rows(sql)
-        if found is not None:
-            read += 1
-            assert found == tokenize_rows(sql, 2), sql
-    assert read > 2000
+        assert scan_rows(sql) == tokenize_rows(sql, 2), sql

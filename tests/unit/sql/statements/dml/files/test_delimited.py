@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
 
+from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader, LineWriter
 
 TAB = Delimiters()
@@ -30,38 +33,86 @@ CASES = [
     (Delimiters(field_end="ab", escaped="", line_end="bc"), "1abc2abcab3", [["1", "c2", "c", "3"]]),
     (Delimiters(field_end="||", escaped="", line_end="|"), "1||2|3", [["1"], [""], ["2"], ["3"]]),
     (Delimiters(field_end="|", line_end="a|b"), "1|xa|b2|ya|b", [["1", "x"], ["2", "y"]]),
+    (Delimiters(field_end="abc", line_end="b"), "1abc2b3", [["1", "2"], ["3"]]),
+    (Delimiters(field_end="é", line_end="è"), "1éaè2ébè", [["1", "a"], ["2", "b"]]),
+    (TAB, "1\ta\rb\n2\tc\\", [["1", "a\rb"], ["2", "c\\"]]),
+    (CSV, '"a\\""b","\\N"\n"a"b","c"', [['a""b', None], ['a"b', "c"]]),
 ]  # fmt: skip
+
+
+def read_lines(delimiters: Delimiters, *blocks: bytes, codec: str = "utf-8", skip: int = 0) -> list[list[str | None]]:
+    reader = LineReader(delimiters, codec, skip, limit_chars=1000)
+    parts = [reader.read(block, is_last=not block) for block in (*blocks, b"")]
+    return [line for part in parts for line in part.list_lines(0, len(part), reader.errors)]
+
+
+def read_columns(delimiters: Delimiters, data: bytes, are_binary: list[bool]) -> list[list[object]] | None:
+    lines = LineReader(delimiters, "utf-8", 0, limit_chars=1000).read(data, is_last=True)
+    columns = try_build_columns(lines, are_binary)
+    return None if columns is None else [list(row) for row in zip(*(c.to_pylist() for c in columns[0]), strict=True)]
 
 
 @pytest.mark.parametrize(("delimiters", "text", "rows"), CASES)
 @pytest.mark.parametrize("size", [1, 3, 1000])
 def test_rows_do_not_depend_on_chunk_size(delimiters, text, rows, size) -> None:  # type: ignore[no-untyped-def]
-    reader = LineReader(delimiters, "utf-8", 0, limit_bytes=1 << 20)
     data = text.encode()
-    found = []
-    for start in range(0, len(data), size):
-        found += reader.feed(data[start : start + size])
-    found += reader.finish()
-    assert found == rows
+    assert read_lines(delimiters, *(data[start : start + size] for start in range(0, len(data), size))) == rows
+
+
+@pytest.mark.parametrize(("delimiters", "text", "rows"), CASES)
+def test_lines_of_equal_width_become_columns(delimiters: Delimiters, text: str, rows: list[list[object]]) -> None:
+    expected = rows if all(len(row) == 2 for row in rows) else None
+    assert read_columns(delimiters, text.encode(), [False, False]) == expected
+
+
+def test_only_binary_columns_hold_invalid_text() -> None:
+    data = b"\xff\\0\\\\n\\n\\\\\n\\N\n\\\\N\n"
+    assert read_columns(TAB, data, [True]) == [[b"\xff\0\\n\n\\"], [None], [b"\\N"]]
+    assert read_columns(TAB, data, [False]) is None
+    assert read_columns(TAB, b"\xc3\t\xa9\n", [False, False]) is None
+
+
+def test_second_byte_of_a_character_is_no_escape() -> None:
+    assert read_lines(TAB, b"\x95", b"\\\t\xff\n", codec="shift_jis") == [["表", "\udcff"]]
 
 
 def test_lines_are_skipped_and_bytes_survive() -> None:
-    reader = LineReader(TAB, "utf-8", 2, limit_bytes=1 << 20)
-    rows = reader.feed(b"head\nmore\n\xff\xfe\t\xc3") + reader.feed(b"\xa9\n") + reader.finish()
+    rows = read_lines(TAB, b"head\nmore\n\xff\xfe\t\xc3", b"\xa9\n", skip=2)
     assert rows == [["\udcff\udcfe", "é"]]
     assert rows[0][0] is not None and rows[0][0].encode("utf-8", "surrogateescape") == b"\xff\xfe"
 
 
 def test_oversized_line_is_rejected() -> None:
-    reader = LineReader(TAB, "utf-8", 0, limit_bytes=10)
+    assert read_lines(TAB, "é".encode() * 1000) == [["é" * 1000]]
     with pytest.raises(Exception, match="1153"):
-        reader.feed(b"x" * 100)
+        read_lines(TAB, b"x" * 1001)
 
 
 @pytest.mark.parametrize("delimiters", [TAB, CSV, Delimiters(field_end=";", enclosed="'", optionally=True)])
 def test_written_rows_round_trip(delimiters: Delimiters) -> None:
     writer = LineWriter(delimiters, "utf-8", [True, False, True])
     rows = [("a\tb\\\n,;'\"", 1, None), ("\0", -2.5, b"\xff\x00"), ("", None, "é")]
-    reader = LineReader(delimiters, "utf-8", 0, limit_bytes=1 << 20)
-    read = reader.feed(b"".join(writer.format_line(row) for row in rows)) + reader.finish()
+    read = read_lines(delimiters, *map(writer.format_line, rows))
     assert read == [["a\tb\\\n,;'\"", "1", None], ["\0", "-2.5", "\udcff\0"], ["", None, "é"]]
+
+
+@pytest.mark.parametrize(
+    "delimiters",
+    [
+        TAB,
+        CSV,
+        PREFIXED,
+        Delimiters(field_end="|", enclosed="'", line_end="|\n"),
+        Delimiters(field_end="<f>", line_end="<l>", escaped="!"),
+        Delimiters(field_end="<f>", line_end="<l>", enclosed="%", escaped="!"),
+        Delimiters(field_end="é", line_end="è"),
+    ],
+)
+def test_random_rows_round_trip(delimiters: Delimiters) -> None:
+    rng, writer, d = random.Random(7), LineWriter(delimiters, "utf-8", [True, True]), delimiters
+    pieces = [*"aNné \0\n\r", "NULL", d.enclosed, d.escaped, d.field_end, d.line_end, *d.field_end, *d.line_end]
+    values = ["".join(rng.choices(pieces, k=rng.randrange(4))) if rng.randrange(9) else None for _ in range(2000)]
+    rows = [values[at : at + 2] for at in range(0, len(values), 2)]
+    data = b"".join(map(writer.format_line, rows))
+    assert read_lines(d, data) == rows
+    assert read_columns(d, data, [False, False]) == rows

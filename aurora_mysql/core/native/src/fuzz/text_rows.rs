@@ -1,0 +1,47 @@
+//! VALUES lists and delimited text.
+
+use super::run;
+use crate::text_rows::delimited::{self, Delimiters};
+use crate::text_rows::{CellKind, TextRows, values_list};
+
+fn list_rows(rows: &TextRows) -> Vec<Vec<(CellKind, &[u8])>> {
+    (0..rows.len()).map(|row| rows.get_row(row).collect()).collect()
+}
+
+#[test]
+fn values_lists() {
+    let samples: [&[u8]; 3] = [
+        b"(1,'a\\'\\n''',NULL), (- 2.50, '\xc3\xa9', -0);",
+        b"(0x1, x'41ff', _binary 'a'),('\xed\xb3\xbf', null, 3) AS new",
+        b"(IF(1 > `a`, 'b', 2.5), DEFAULT, 1),(IF(2 > `a`, '', 0.1), DEFAULT, '')",
+    ];
+    run(&samples, 40_000, |text| {
+        let Some((rows, first_end, end)) = values_list::read(text) else { return };
+        assert!(first_end <= end && text[first_end - 1] == b')' && text[end - 1] == b')');
+        let width = rows.get_row(0).len();
+        for row in list_rows(&rows) {
+            assert_eq!(row.len(), width);
+            assert!(row.iter().all(|&(kind, data)| kind != CellKind::Text || str::from_utf8(data).is_ok()));
+        }
+        rows.build_columns(&vec![false; width]);
+    });
+}
+
+#[test]
+fn lines_do_not_depend_on_blocks() {
+    let samples = ["a,\\N\n\"b\"\"\\\",\",NULL\n\"open", "(a,:,é)é:x(1,\n2,:,\\"];
+    let clauses =
+        [[",", "\"", "\\", "", "\n"], [",:,", "é", "é", "(", ":"], [",", "", "", "", ",\n"], ["", "\"", "\\", "", ""]];
+    for clause in clauses {
+        let [field_end, quote, escape, line_start, line_end] = clause.map(str::as_bytes);
+        let delimiters = Delimiters { field_end, quote, escape, line_start, line_end };
+        run(&samples, 5_000, |text| {
+            let skipped = text.len() as u64 % 2;
+            let (whole, ..) = delimited::read(text, delimiters, skipped, true);
+            let (first, end, skipped) = delimited::read(&text[..text.len() / 2], delimiters, skipped, false);
+            let (second, ..) = delimited::read(&text[end..], delimiters, skipped, true);
+            assert!(list_rows(&whole) == [list_rows(&first), list_rows(&second)].concat());
+            first.build_columns(&[false, true]);
+        });
+    }
+}

@@ -1,0 +1,107 @@
+//! Reads VALUES lists and delimited text.
+
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use pyo3::types::{PyBytes, PyInt, PyList, PyString};
+
+use super::convert::to_object;
+use super::quarantine::make_panic_error;
+use super::rows::run_sized;
+use crate::columns::ArrayBuilder;
+use crate::panics;
+use crate::text_rows::delimited::{self, Delimiters};
+use crate::text_rows::{self, CellKind, values_list};
+use crate::value::Value;
+
+type Column<'py> = ([Bound<'py, PyBytes>; 3], bool);
+
+#[pyclass(frozen)]
+pub struct TextRows(text_rows::TextRows);
+
+#[pymethods]
+impl TextRows {
+    #[staticmethod]
+    fn read_values(py: Python, text: &[u8]) -> PyResult<Option<(Self, usize, usize)>> {
+        let found = run_contained(py, text.len(), || values_list::read(text))?;
+        Ok(found.map(|(rows, first_end, end)| (Self(rows), first_end, end)))
+    }
+
+    #[staticmethod]
+    fn read_lines(
+        py: Python,
+        text: &[u8],
+        delimiters: [PyBackedBytes; 5],
+        lines_to_skip: u64,
+        is_last: bool,
+    ) -> PyResult<(Self, usize, u64)> {
+        let [field_end, quote, escape, line_start, line_end] = &delimiters;
+        let delimiters = Delimiters { field_end, quote, escape, line_start, line_end };
+        let (rows, end, lines_to_skip) =
+            run_contained(py, text.len(), || delimited::read(text, delimiters, lines_to_skip, is_last))?;
+        Ok((Self(rows), end, lines_to_skip))
+    }
+
+    fn __len__(&self) -> usize {
+        self.0.len()
+    }
+
+    #[getter]
+    fn width(&self) -> usize {
+        if self.0.len() == 0 { 0 } else { self.0.get_row(0).len() }
+    }
+
+    #[getter]
+    fn size_bytes(&self) -> usize {
+        self.0.count_bytes()
+    }
+
+    fn build_columns<'py>(&self, py: Python<'py>, are_binary: Vec<bool>) -> PyResult<Option<Vec<Column<'py>>>> {
+        let columns = run_contained(py, self.0.count_bytes(), || self.0.build_columns(&are_binary))?;
+        let convert = |(array, has_number): (ArrayBuilder, bool)| {
+            ([array.validity, array.fixed, array.strings].map(|data| PyBytes::new(py, &data)), has_number)
+        };
+        Ok(columns.map(|columns| columns.into_iter().map(convert).collect()))
+    }
+
+    fn list_literals<'py>(
+        &self,
+        start: usize,
+        stop: usize,
+        hex_class: &Bound<'py, PyAny>,
+    ) -> PyResult<Vec<Bound<'py, PyAny>>> {
+        let py = hex_class.py();
+        let convert = |(kind, data)| match kind {
+            CellKind::Null => to_object(py, Value::Null),
+            CellKind::Text => to_object(py, Value::Text(data)),
+            CellKind::Decimal => to_object(py, Value::Decimal(data)),
+            CellKind::Bytes => to_object(py, Value::Bytes(data)),
+            CellKind::Hex => hex_class.call1((data,)),
+            CellKind::Integer => match crate::literals::parse::<i64>(data) {
+                Some(number) => to_object(py, Value::Int(number.into())),
+                None => py.get_type::<PyInt>().call1((data,)),
+            },
+        };
+        (start..stop.min(self.0.len())).flat_map(|row| self.0.get_row(row)).map(convert).collect()
+    }
+
+    fn list_lines<'py>(
+        &self,
+        py: Python<'py>,
+        start: usize,
+        stop: usize,
+        errors: &str,
+    ) -> PyResult<Vec<Bound<'py, PyList>>> {
+        let convert = |(kind, data)| match (kind, str::from_utf8(data)) {
+            (CellKind::Null, _) => to_object(py, Value::Null),
+            (_, Ok(text)) => Ok(PyString::new(py, text).into_any()),
+            (_, Err(_)) => PyBytes::new(py, data).call_method1("decode", ("utf-8", errors)),
+        };
+        let convert_row = |row| PyList::new(py, self.0.get_row(row).map(convert).collect::<PyResult<Vec<_>>>()?);
+        (start..stop.min(self.0.len())).map(convert_row).collect()
+    }
+}
+
+/// Runs `work`, without the GIL if it is large. A panic fails only the statement.
+fn run_contained<T: Send>(py: Python, size_bytes: usize, work: impl FnOnce() -> T + Send) -> PyResult<T> {
+    run_sized(py, size_bytes, || panics::contain(work)).map_err(|_| make_panic_error(py))
+}
