@@ -496,7 +496,10 @@ class Table:
 
     memtable_bytes: int
     has_unbuilt_indexes: bool
+    has_exact_indexes: bool
 
+    def prune(self, position: tuple[int, bytes] | None) -> tuple[int, bytes] | None:
+        """Remove some of the outdated index entries of an earlier release. Return where to continue, if anywhere."""
     def get(self, key: _Row, lsn: int) -> Rows | None: ...
     def scan(
         self,

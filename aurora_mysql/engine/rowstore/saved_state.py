@@ -127,7 +127,10 @@ class Saver:
 
     def _summarize(self) -> object:
         copies, lsn = self._list_copies() or ([], None)
-        return lsn, [(id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes) for copy in copies]
+        return lsn, [
+            (id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes, copy.native.has_exact_indexes)
+            for copy in copies
+        ]
 
     async def _try_save(self, store: Store) -> bool:
         if (listed := self._list_copies()) is None:

@@ -204,12 +204,15 @@ class TableCopy:
             await self._workers.run_steps(self._build_steps(self.native, lsn))  # statements wait for this
 
     def _start_build(self) -> None:
-        if self.is_complete and self._building is None and self.native.has_unbuilt_indexes:
+        is_needed = self.native.has_unbuilt_indexes or not self.native.has_exact_indexes
+        if self.is_complete and self._building is None and is_needed:
             self._building = self._workers.start(self._run(self._build))
 
     async def _build(self) -> None:
         async with self._workers.large_jobs:
-            await self._workers.run_steps(self._build_steps(self.native, self._defined_lsn))
+            if self.native.has_unbuilt_indexes:
+                await self._workers.run_steps(self._build_steps(self.native, self._defined_lsn))
+            await self._workers.run_steps(_prune_indexes(self.native))
         self._building = None
         self._file.schedule_flush()  # it deletes the sorted runs
 
@@ -223,6 +226,12 @@ class TableCopy:
         except UnstorableError as error:
             raise ReloadError(error) from None
         filler.finish()
+
+
+def _prune_indexes(native: Table) -> Generator[bool, None, None]:
+    position = None
+    while (position := native.prune(position)) is not None:
+        yield True
 
 
 def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:

@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::ops::Deref;
 
-const INLINE_BYTES: usize = 16;
+pub const INLINE_BYTES: usize = 16;
 
 /// A byte string that sorts like a slice.
 #[derive(Clone, PartialEq, Eq)]
@@ -15,6 +15,7 @@ pub enum InlineKey {
 }
 
 impl InlineKey {
+    #[inline]
     pub fn concat(parts: &[&[u8]]) -> Self {
         let (mut bytes, mut length) = ([0; INLINE_BYTES], 0);
         for part in parts {

@@ -11,6 +11,8 @@ use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_JULIAN_DAY, IRREGULAR_BASE_DAY, 
 
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
+/// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.
+pub const AFTER_PREFIX: [u8; 3] = [END; 3];
 /// `prefix + AFTER_NULL` sorts after the keys that continue with NULL, and before all other continuations.
 pub const AFTER_NULL: u8 = NULL + 1;
 /// Ends an encoded string.
@@ -19,6 +21,8 @@ const NULL: u8 = 0;
 const STRING: u8 = 1;
 const ZERO: u8 = 0x40;
 const DECIMAL_ZERO: u8 = 0x60;
+const DECIMAL_NEGATIVE: u8 = DECIMAL_ZERO - 1;
+const DECIMAL_POSITIVE: u8 = DECIMAL_ZERO + 1;
 
 /// Appends a value of a column of type `kind`. The caller has already replaced text with one of its collation's keys.
 pub fn append(key: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
@@ -131,7 +135,7 @@ fn append_decimal(key: &mut Vec<u8>, text: &[u8]) {
         return key.push(DECIMAL_ZERO);
     };
     let point = text.iter().position(|&byte| byte == b'.').unwrap_or(text.len());
-    key.push(if is_negative { DECIMAL_ZERO - 1 } else { DECIMAL_ZERO + 1 });
+    key.push(if is_negative { DECIMAL_NEGATIVE } else { DECIMAL_POSITIVE });
     let start = key.len();
     append_int(key, point as i128 - first as i128);
     key.extend(text[first..=last].iter().filter(|&&byte| byte != b'.'));
@@ -139,6 +143,86 @@ fn append_decimal(key: &mut Vec<u8>, text: &[u8]) {
     if is_negative {
         key[start..].iter_mut().for_each(|byte| *byte = !*byte);
     }
+}
+
+/// Returns the first `count` encoded values of a key, unless it has fewer.
+#[inline]
+pub fn take_prefix(key: &[u8], count: usize) -> Option<&[u8]> {
+    key.get(..(0..count).try_fold(0, |end, _| Some(end + measure_value(key.get(end..)?)?))?)
+}
+
+#[inline]
+fn measure_value(key: &[u8]) -> Option<usize> {
+    match *key.first()? {
+        NULL | DECIMAL_ZERO => Some(1),
+        STRING => Some(key.windows(STRING_END.len()).position(|pair| pair == STRING_END)? + STRING_END.len()),
+        sign @ (DECIMAL_NEGATIVE | DECIMAL_POSITIVE) => {
+            let mask = if sign == DECIMAL_NEGATIVE { u8::MAX } else { 0 };
+            let digits_at = 1 + measure_int(key.get(1)? ^ mask);
+            Some(digits_at + key.get(digits_at..)?.iter().position(|&byte| byte == mask)? + 1)
+        }
+        END => None,
+        tag => Some(measure_int(tag)),
+    }
+}
+
+fn measure_int(tag: u8) -> usize {
+    1 + usize::from(if tag < ZERO { ZERO - 1 - tag } else { tag - ZERO })
+}
+
+fn decode_int(key: &[u8]) -> i128 {
+    let sign = -i128::from(key[0] < ZERO);
+    key[1..measure_int(key[0])].iter().fold(sign, |number, &byte| number << 8 | i128::from(byte))
+}
+
+/// Appends the first value of a key to an encoded row. A decimal gets `scale` fractional digits.
+///
+/// Returns `None` for zero dates, and for a float's zero, whose sign the key lacks.
+pub fn decode(mut key: &[u8], kind: Kind, scale: usize, row: &mut Vec<u8>) -> Option<()> {
+    let value = match kind {
+        _ if key[0] == NULL => Value::Null,
+        Kind::Int | Kind::Unsigned => Value::Int(decode_int(key)),
+        Kind::Time => Value::Time(decode_int(key) as i64),
+        Kind::Date => Value::Date(decode_time_us(key)?.div_euclid(DAY_US)),
+        Kind::DateTime => Value::DateTime(decode_time_us(key)?),
+        Kind::Float => {
+            let bits = Some(decode_int(key)).filter(|&bits| bits != 0)?;
+            Value::Float(f64::from_bits(bits.unsigned_abs() as u64).copysign(bits as f64))
+        }
+        Kind::Text => Value::Text(&take_string(&mut key, kind, Value::Text(&[]))?),
+        Kind::Bytes => Value::Bytes(&take_string(&mut key, kind, Value::Bytes(&[]))?),
+        Kind::Decimal => Value::Decimal(&decode_decimal(take_prefix(key, 1)?, scale)?),
+    };
+    value.write(row);
+    Some(())
+}
+
+/// Reverses `rank_time` for a day of the calendar.
+fn decode_time_us(key: &[u8]) -> Option<i64> {
+    let number = i64::try_from(decode_int(key)).ok()?;
+    let (rank, clock_us) = (number / DAY_US, number % DAY_US);
+    let month = time::Month::try_from((rank / 32 % 13) as u8).ok()?;
+    let date = time::Date::from_calendar_date((rank / 32 / 13) as i32, month, (rank % 32) as u8).ok()?;
+    let days = i64::from(date.to_julian_day()) - EPOCH_JULIAN_DAY;
+    CALENDAR_DAYS.contains(&days).then_some(days * DAY_US + clock_us)
+}
+
+fn decode_decimal(encoded: &[u8], scale: usize) -> Option<Vec<u8>> {
+    let is_negative = encoded[0] == DECIMAL_NEGATIVE;
+    let rest: Vec<u8> = encoded[1..].iter().map(|&byte| if is_negative { !byte } else { byte }).collect();
+    let (exponent, digits) = match rest.split_last() {
+        Some((_, rest)) => (decode_int(rest) as isize, &rest[measure_int(rest[0])..]),
+        None => (0, &[][..]),
+    };
+    // A negative exponent also counts the point.
+    let point = exponent + isize::from(exponent < 0);
+    let get_digit = |at| usize::try_from(at).ok().and_then(|at| digits.get(at).copied()).unwrap_or(b'0');
+    let (mut text, end) = (Vec::with_capacity(32), point + scale as isize);
+    text.extend(is_negative.then_some(b'-'));
+    text.extend(((point - 1).min(0)..point).map(get_digit));
+    text.extend((scale > 0).then_some(b'.'));
+    text.extend((point..end).map(get_digit));
+    (digits.len() as isize <= end).then_some(text)
 }
 
 /// Removes the encoded `value` of a column from the start of a key. For a string, returns the bytes that the key has.
@@ -216,8 +300,23 @@ mod tests {
             previous.push(END);
             let key = encode(kind, value);
             assert!(previous < key, "{value:?}");
+            assert_eq!(take_prefix(&key.repeat(3), 2), Some(&key.repeat(2)[..]));
+            assert_eq!(take_prefix(&key[..key.len() - 1], 1), None);
+            assert_decodes(kind, value);
             previous = key;
         }
+    }
+
+    fn assert_decodes(kind: Kind, value: Value) {
+        let (scale, is_known) = match value {
+            Value::Decimal(digits) => (digits.iter().rev().position(|&byte| byte == b'.').unwrap_or(0), true),
+            Value::Date(days) => (0, CALENDAR_DAYS.contains(&days)),
+            Value::DateTime(us) => (0, CALENDAR_DAYS.contains(&us.div_euclid(DAY_US))),
+            _ => (0, value != Value::Float(0.0)),
+        };
+        let mut row = Vec::new();
+        assert_eq!(decode(&encode(kind, value).repeat(2), kind, scale, &mut row).is_some(), is_known);
+        assert_eq!(Values(&row).next(), is_known.then_some(value));
     }
 
     fn decimal(digits: &str) -> Value<'_> {

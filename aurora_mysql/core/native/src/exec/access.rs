@@ -1,24 +1,26 @@
 //! Finds rows through an index, and overlays the transaction's own changes on them.
 
+use std::cell::Cell;
+
 use bumpalo::Bump;
 use bumpalo::collections::Vec as ArenaVec;
 
-use super::candidates::Step;
-use super::machine::{Cursor, Execution, State};
-use super::plan::{CursorId, Index, Search};
+use super::machine::{Execution, State};
+use super::plan::Index;
 use super::ranges::encode_key;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
+use crate::store::reader::{Content, Entry, Read, Reader};
 use crate::store::record::MAX_SORT_KEY_BYTES;
-use crate::store::scan::{KeyRange, Scan, ScanCost};
+use crate::store::scan::{KeyRange, ScanCost};
 use crate::transaction::context::Context;
+use crate::transaction::write_set::TableWrites;
 use crate::value::{Value, Values};
 
-/// If the first rows of a range were not enough, the range is read again with a limit that is this much larger.
-const LIMIT_GROWTH: usize = 8;
 const OWN_ROWS_PER_STEP: usize = 256;
-const SKIPPED_ENTRY_WORK: usize = 2;
+const ENTRY_WORK: usize = 3;
+const LOOKUP_WORK: usize = SEARCH_WORK - ROW_WORK;
 /// This allows a statement 20 ms of page reads. Python would have to read the same pages.
 const READ_WORK_PER_US: usize = 20;
 /// The sort key of a shorter text is stored whole.
@@ -31,31 +33,70 @@ pub struct StoredRow<'a> {
     pub data: &'a [u8],
 }
 
-fn copy_row<'a>(arena: &'a Bump, key: &[u8], data: &[u8]) -> StoredRow<'a> {
-    StoredRow { key: arena.alloc_slice_copy(key), data: arena.alloc_slice_copy(data) }
+impl<'a> StoredRow<'a> {
+    pub fn copy(arena: &'a Bump, key: &[u8], data: &[u8]) -> Self {
+        Self { key: arena.alloc_slice_copy(key), data: arena.alloc_slice_copy(data) }
+    }
 }
 
-/// The position in a search.
-#[derive(Default)]
-pub struct TableCursor<'a> {
-    /// The rows that were read from the last of `ranges` or an earlier one, and how many of them were returned.
-    rows: &'a [StoredRow<'a>],
-    returned: usize,
-    /// The remaining ranges, the current one last.
-    ranges: Vec<KeyRange>,
-    source: Option<(&'a Search, TableSnapshot)>,
-    /// The limit with which `rows` were read, if they may be only the start of the current range.
-    partial_limit: Option<usize>,
-    wanted: usize,
+/// An index as a transaction sees it.
+pub struct IndexView<'r> {
+    reader: &'r Reader<'r>,
+    writes: Option<&'r TableWrites>,
+    /// The name of the secondary index among those of `writes`.
+    own_index: Option<&'r [u8]>,
+    /// The work beyond what the reader counts.
+    work: &'r Cell<usize>,
 }
 
-impl<'a> TableCursor<'a> {
-    fn of_rows(rows: &'a [StoredRow<'a>]) -> Self {
-        Self { rows, ..Self::default() }
+impl IndexView<'_> {
+    /// Passes the entries of a range to `visit` until it returns false. Returns whether it has accepted them all.
+    ///
+    /// An entry of the transaction may end differently than a stored one, but only after the parts that identify its row.
+    pub fn walk(&self, range: &KeyRange, backwards: bool, mut visit: impl FnMut(&Entry) -> Read<bool>) -> Read<bool> {
+        self.add_work(if matches!(range, KeyRange::Point(_)) { ROW_WORK } else { SEARCH_WORK });
+        match self.writes {
+            None => self.reader.walk(range, backwards, visit),
+            Some(writes) => self.walk_with_writes(writes, range, backwards, &mut visit),
+        }
     }
 
-    pub fn of_data(rows: &[&'a [u8]], arena: &'a Bump) -> Self {
-        Self::of_rows(arena.alloc_slice_fill_iter(rows.iter().map(|data| StoredRow { key: &[], data })))
+    fn walk_with_writes(
+        &self,
+        writes: &TableWrites,
+        range: &KeyRange,
+        backwards: bool,
+        visit: &mut dyn FnMut(&Entry) -> Read<bool>,
+    ) -> Read<bool> {
+        let (low, high) = match range {
+            KeyRange::Point(key) => (key, &[key, &[key::END][..]].concat()),
+            KeyRange::Between(low, high) => (low, high),
+        };
+        let mut own = writes.search_entries(self.own_index, low, high);
+        let mut own = std::iter::from_fn(|| if backwards { own.next_back() } else { own.next() }).peekable();
+        let mut visit_up_to = |stored: Option<&Entry>| {
+            let is_earlier = |bytes| stored.is_none_or(|stored| (bytes < stored.bytes) != backwards);
+            while let Some((bytes, key, change)) = own.next_if(|&(bytes, ..)| is_earlier(bytes)) {
+                self.reader.count_entries(1)?;
+                if let Some(row) = change.after()
+                    && !visit(&Entry { bytes, key, content: Content::Row(row) })?
+                {
+                    return Ok(false);
+                }
+            }
+            stored.filter(|stored| writes.get(stored.key).is_none()).map_or(Ok(true), &mut *visit)
+        };
+        Ok(self.reader.walk(range, backwards, |stored| visit_up_to(Some(stored)))? && visit_up_to(None)?)
+    }
+
+    pub fn copy_row<'a>(&self, entry: &Entry, arena: &'a Bump) -> Read<StoredRow<'a>> {
+        let row = self.reader.read_row(entry, |data| StoredRow::copy(arena, entry.key, data))?;
+        self.add_work(ROW_WORK - ENTRY_WORK + row.data.len() / BYTES_PER_WORK);
+        Ok(row)
+    }
+
+    pub fn add_work(&self, work: usize) {
+        self.work.update(|earlier| earlier + work);
     }
 }
 
@@ -73,73 +114,25 @@ impl State<'_> {
 }
 
 impl<'a> Execution<'a, '_> {
-    /// Starts a search. Returns `None` if its table is not in the row store.
-    pub fn open_search(&mut self, search: &'a Search) -> Attempt<Option<TableCursor<'a>>> {
-        let (state, table) = (&mut *self.state, search.scans[0].index.table);
-        let Some(snapshot) = state.snapshots[state.find_table(table)?].clone() else { return Ok(None) };
-        let [scan] = &search.scans[..] else {
-            let mut rows = Vec::new();
-            for scan in &search.scans {
-                for range in self.state.list_ranges(scan)? {
-                    rows.extend_from_slice(self.fetch(&snapshot, &scan.index, &range, usize::MAX, false)?);
-                }
-            }
-            rows.sort_by_key(|row| row.key);
-            rows.dedup_by_key(|row| row.key);
-            return Ok(Some(TableCursor::of_rows(self.state.arena.alloc_slice_copy(&rows))));
-        };
-        let mut ranges = state.list_ranges(scan)?;
-        if !search.backwards {
-            ranges.reverse();
-        }
-        let wanted = state.count_wanted(search);
-        Ok(Some(TableCursor { ranges, source: Some((search, snapshot)), wanted, ..TableCursor::default() }))
-    }
-
-    pub fn next_row(&mut self, at: CursorId) -> Attempt<Step<Option<StoredRow<'a>>>> {
-        if let Cursor::Table(_) = self.state.cursors[at] {
-            return self.next_in_ranges(at).map(Step::Done);
-        }
-        let mut cursor = std::mem::take(&mut self.state.cursors[at]);
-        let step = match &mut cursor {
-            Cursor::Locking(cursor) => self.next_locked(cursor).map(Step::Done),
-            Cursor::Candidates(cursor) => self.next_candidate(cursor),
-            _ => Err(Declined::Value),
-        };
-        self.state.cursors[at] = cursor;
-        step
-    }
-
-    fn next_in_ranges(&mut self, at: CursorId) -> Attempt<Option<StoredRow<'a>>> {
-        loop {
-            let Cursor::Table(cursor) = &mut self.state.cursors[at] else { return Err(Declined::Value) };
-            if let Some(row) = cursor.rows.get(cursor.returned) {
-                cursor.returned += 1;
-                return Ok(Some(*row));
-            }
-            if cursor.ranges.is_empty() {
-                return Ok(None);
-            }
-            let mut cursor = std::mem::take(cursor);
-            self.refill(&mut cursor)?;
-            self.state.cursors[at] = Cursor::Table(cursor);
-        }
-    }
-
-    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<()> {
-        let ((search, snapshot), range) = cursor.source.as_ref().zip(cursor.ranges.last()).ok_or(Declined::Value)?;
-        let index = &search.scans[0].index;
-        let limit = cursor.partial_limit.map_or(cursor.wanted, |limit| limit.saturating_mul(LIMIT_GROWTH));
-        let rows = self.fetch(snapshot, index, range, limit, search.backwards)?;
-        if cursor.partial_limit.is_none() {
-            cursor.returned = 0;
-        }
-        let is_complete = rows.len() < limit || matches!(range, KeyRange::Point(_));
-        (cursor.rows, cursor.partial_limit) = (rows, (!is_complete).then_some(limit));
-        if is_complete {
-            cursor.ranges.pop();
-        }
-        self.check_order(index, rows, is_complete)
+    /// Runs `read` on an index, and charges for its work. Commits to the table wait meanwhile.
+    pub(super) fn view_index<T>(
+        &mut self,
+        snapshot: &TableSnapshot,
+        index: &Index,
+        read: impl FnOnce(&IndexView, &State<'a>) -> Read<T>,
+    ) -> Attempt<T> {
+        let own_name = self.update_own_index(snapshot, index)?;
+        let (own_index, work) = (own_name.as_ref().map(|name| &name[..]), &Cell::new(0));
+        let transaction = self.context.map(Context::transaction);
+        let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
+        let outcome = snapshot.store.read(&snapshot.table, index.number, snapshot.lsn, |reader| {
+            read(&IndexView { reader, writes, own_index, work }, self.state)
+        });
+        drop(transaction);
+        let (result, cost) = self.state.require_found(outcome)?;
+        self.state
+            .charge(work.get() + cost.entries * ENTRY_WORK + cost.lookups * LOOKUP_WORK + cost.count_read_work())?;
+        Ok(result)
     }
 
     /// Declines if rows may be out of order, because the index has only the common start of their long texts.
@@ -174,46 +167,14 @@ impl<'a> Execution<'a, '_> {
         limit: usize,
         backwards: bool,
     ) -> Attempt<&'a [StoredRow<'a>]> {
-        self.state.charge(SEARCH_WORK)?;
-        let own_index = self.update_own_index(snapshot, index)?;
-        let (arena, max_work, mut work) = (self.state.arena, self.state.max_work, self.state.work);
-        let transaction = self.context.map(Context::transaction);
-        let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
-        let row_work = if index.number == 0 { ROW_WORK } else { SEARCH_WORK };
-        let mut rows = ArenaVec::new_in(self.state.arena);
-        let ranges = std::slice::from_ref(range);
-        let scan = Scan { index: index.number, ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
-        let cost = snapshot.store.visit(&snapshot.table, &scan, |key, data| {
-            work += row_work + data.len() / BYTES_PER_WORK;
-            if writes.is_none_or(|writes| writes.get(key).is_none()) {
-                rows.push(copy_row(arena, key, data));
-            }
-            rows.len() < limit && work <= max_work
-        });
-        let cost = self.state.require_found(cost)?;
-        work += (cost.entries - rows.len()) * SKIPPED_ENTRY_WORK + cost.count_read_work();
-        let committed = rows.len();
-        if let Some(writes) = writes {
-            let (low, high) = match range {
-                KeyRange::Point(key) => (key, &[key, &[key::END][..]].concat()),
-                KeyRange::Between(low, high) => (low, high),
-            };
-            let mut found = writes.search(own_index.as_ref().map(|name| &name[..]), low, high);
-            while let Some((key, change)) = if backwards { found.next_back() } else { found.next() } {
-                work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
-                if work > max_work || rows.len() - committed == limit {
-                    break;
-                }
-                rows.extend(change.after().map(|data| copy_row(arena, key, data)));
-            }
-        }
-        drop(transaction);
-        self.state.charge(work - self.state.work)?;
-        if rows.len() > committed.max(1) {
-            self.restore_order(index, &mut rows, backwards)?;
-            rows.truncate(limit);
-        }
-        Ok(rows.into_bump_slice())
+        self.view_index(snapshot, index, |view, state| {
+            let mut rows = ArenaVec::new_in(state.arena);
+            view.walk(range, backwards, |entry| {
+                rows.push(view.copy_row(entry, state.arena)?);
+                Ok(rows.len() < limit && state.work + view.work.get() <= state.max_work)
+            })?;
+            Ok(rows.into_bump_slice())
+        })
     }
 
     pub(super) fn encode_entry(&mut self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {
@@ -257,19 +218,5 @@ impl<'a> Execution<'a, '_> {
             self.state.charge(work)?;
         }
         Ok(None)
-    }
-
-    fn restore_order(&mut self, index: &Index, rows: &mut [StoredRow<'a>], backwards: bool) -> Attempt<()> {
-        rows.sort_by_key(|row| row.key);
-        if index.number > 0 {
-            let entries = rows.iter().map(|row| Ok((self.encode_entry(index, row.data)?, *row)));
-            let mut entries = entries.collect::<Attempt<Vec<_>>>()?;
-            entries.sort_by(|a, b| a.0.cmp(&b.0));
-            rows.iter_mut().zip(entries).for_each(|(row, (_, sorted))| *row = sorted);
-        }
-        if backwards {
-            rows.reverse();
-        }
-        Ok(())
     }
 }

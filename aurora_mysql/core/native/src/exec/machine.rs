@@ -8,9 +8,9 @@ use std::time::UNIX_EPOCH;
 
 use bumpalo::Bump;
 
-use super::access::TableCursor;
 use super::buffer::Buffer;
 use super::candidates::{CandidateCursor, Step};
+use super::cursor::TableCursor;
 use super::functions::{Environment, Zone};
 use super::locking::{LockingCursor, SuppliedRows};
 use super::plan::{

@@ -158,6 +158,45 @@ pub struct Search {
     /// Finds the rows by a whole primary key if the table is not in the row store.
     pub fetch: Option<(CallId, Vec<Register>)>,
     pub locking: Option<Locking>,
+    #[serde(default)]
+    pub reading: Reading,
+}
+
+/// What a search of one index without locks may leave out. The program has the same result if it leaves out less.
+#[derive(Default, Deserialize)]
+pub struct Reading {
+    /// Where the row's first columns come from, if the program needs nothing else of it.
+    pub columns: Option<Vec<ColumnSource>>,
+    /// The first entries are only added to this register: as many as the second one says, or else all.
+    pub counted: Option<(Register, Option<Register>)>,
+    /// The entries that agree in this many parts form a run.
+    pub run_parts: usize,
+    pub needed: Needed,
+}
+
+#[derive(Deserialize)]
+pub enum ColumnSource {
+    Unused,
+    /// A part of the entry. A decimal has `scale` fractional digits.
+    Key {
+        part: usize,
+        scale: usize,
+    },
+    /// The searched text, which the column's collation considers equal.
+    Searched(Register),
+    /// An earlier row of the same run, whose text is equal in that sense. The first row of a run is read.
+    Run,
+}
+
+/// The entries that a program needs.
+#[derive(Default, PartialEq, Deserialize)]
+pub enum Needed {
+    #[default]
+    All,
+    /// The first of each run.
+    First,
+    /// Likewise, but of the runs that differ only in their last part, just the first two and the last. Never backwards.
+    Extremes,
 }
 
 /// How a search of the newest rows locks what it reads.
@@ -232,6 +271,9 @@ pub struct Range {
     pub low: Option<(Register, bool)>,
     pub high: Option<(Register, bool)>,
     pub starts_with: Option<Register>,
+    /// Leaves out the NULLs of the next column, as any of the limits does.
+    #[serde(default)]
+    pub skips_nulls: bool,
 }
 
 #[derive(Deserialize)]

@@ -6,13 +6,11 @@ use super::plan::{Choices, Index, IndexScan, KeyPart, Range, Register};
 use super::{ROW_WORK, Row};
 use crate::collation::trim_spaces;
 use crate::context::{Attempt, Declined};
-use crate::key;
+use crate::key::{self, AFTER_PREFIX};
 use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::KeyRange;
 use crate::value::{Kind, Value};
 
-/// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.
-pub const AFTER_PREFIX: [u8; 3] = [key::END; 3];
 /// Above this, several integers are equal to one double.
 const MAX_EXACT_DOUBLE: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
 
@@ -40,11 +38,6 @@ pub fn make_prefix_range(index: &Index, values: &[Value]) -> Attempt<KeyRange> {
     }
     let end = [&start, &AFTER_PREFIX[..]].concat();
     Ok(KeyRange::Between(start, end))
-}
-
-fn get_start(range: &KeyRange) -> &[u8] {
-    let (KeyRange::Point(start) | KeyRange::Between(start, _)) = range;
-    start
 }
 
 impl<'a> State<'a> {
@@ -110,7 +103,7 @@ impl<'a> State<'a> {
                 ranges.extend(self.make_range(&scan.index, prefix, range)?);
             }
         }
-        ranges.sort_by(|one, other| get_start(one).cmp(get_start(other)));
+        ranges.sort_by(|one, other| one.get_start().cmp(other.get_start()));
         if ranges.iter().any(|range| matches!(range, KeyRange::Between(..))) {
             for range in &mut ranges {
                 if let KeyRange::Point(key) = range {
@@ -133,7 +126,7 @@ impl<'a> State<'a> {
 
     fn make_range(&mut self, index: &Index, prefix: Row, range: &Range) -> Attempt<Option<KeyRange>> {
         let limits = [range.low.map(|low| low.0), range.high.map(|high| high.0), range.starts_with];
-        if limits.iter().all(Option::is_none) {
+        if limits.iter().all(Option::is_none) && !range.skips_nulls {
             return make_prefix_range(index, prefix).map(Some);
         }
         if limits.iter().flatten().any(|&at| self.registers[at].is_null()) {

@@ -20,6 +20,7 @@ use crate::ids::Lsn;
 use crate::inverted::Splitter;
 use crate::store::cipher::Secret;
 use crate::store::definition::Origin;
+use crate::store::prune::PrunePosition;
 use crate::store::record::{IndexPart, Record, Schema};
 use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
@@ -333,6 +334,15 @@ impl Table {
             return Err(PyValueError::new_err("no such index"));
         }
         Ok(py.detach(|| self.store.prefetch(&self.table, index, start))?)
+    }
+
+    fn prune(&self, py: Python, position: Option<PrunePosition>) -> PyResult<Option<PrunePosition>> {
+        Ok(py.detach(|| self.store.prune(&self.table, position))?)
+    }
+
+    #[getter]
+    fn has_exact_indexes(&self) -> bool {
+        self.table.has_exact_indexes()
     }
 
     #[getter]

@@ -30,6 +30,9 @@ pub struct History {
     added_values: BTreeMap<ColumnId, Vec<u8>>,
     /// The indexes that may lack entries of earlier rows.
     pub unbuilt: BTreeSet<IndexId>,
+    /// Every index entry in the file belongs to a row in the file. Earlier releases neither ensure nor save this.
+    #[serde(default)]
+    pub has_exact_indexes: bool,
 }
 
 /// Where a column or a secondary index of a new definition comes from.
@@ -42,7 +45,7 @@ pub enum Origin<T> {
 impl History {
     pub fn new(schema: &Schema) -> Self {
         let shape = Shape { columns: (0..schema.width).collect(), indexes: (1..schema.indexes.len()).collect() };
-        Self { shapes: vec![shape], added_values: BTreeMap::new(), unbuilt: BTreeSet::new() }
+        Self { shapes: vec![shape], added_values: BTreeMap::new(), unbuilt: BTreeSet::new(), has_exact_indexes: true }
     }
 
     /// Records a schema change. An added column comes with its encoded value.

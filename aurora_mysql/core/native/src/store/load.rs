@@ -56,7 +56,7 @@ impl LoadedRows {
     }
 }
 
-/// Fills a table's unfinished indexes. Scans ignore any entry that a commit has outdated since it was collected.
+/// Fills a table's unfinished indexes. It leaves out the rows that a flush has written meanwhile.
 pub struct Filler {
     store: Arc<Store>,
     table: Arc<Table>,
@@ -154,7 +154,7 @@ impl Filler {
         let write = |part: EntryBuffer| {
             self.store.write_table(&self.table, |transaction| {
                 let flushed = self.table.flushed_keys.lock().unwrap();
-                let flushed = flushed.as_ref().filter(|_| self.table.schema().get_splitter(number).is_some());
+                let flushed = flushed.as_ref();
                 let is_current = |entry: &&[u8]| flushed.is_none_or(|keys| !keys.contains(split_entry(entry).1));
                 insert_entries(transaction, tree, &part.iter().filter(is_current).collect::<Vec<_>>())
             })

@@ -8,7 +8,7 @@ use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
 use crate::ids::Lsn;
-use crate::inline_key::InlineKey;
+use crate::inline_key::{INLINE_BYTES, InlineKey};
 
 /// The approximate cost of a map entry and its allocations.
 const ENTRY_BYTES: usize = 96;
@@ -52,6 +52,17 @@ impl Memtable {
     pub fn set_shapes(&mut self, shapes: Vec<Vec<IndexId>>) {
         self.indexes.resize_with(shapes.iter().flatten().max().map_or(0, |last| last + 1), Index::new);
         self.shapes = shapes;
+    }
+
+    /// Returns the record of a row that a snapshot at `lsn` sees, unless it sees the one in the file.
+    #[inline]
+    pub fn find_record(&self, key: &[u8], lsn: Lsn) -> Option<Record<'_>> {
+        if self.rows.is_empty() {
+            return None;
+        }
+        let versions =
+            if key.len() > INLINE_BYTES { self.rows.get(key) } else { self.rows.get(&InlineKey::concat(&[key])) };
+        find_visible(versions?, lsn).map(|version| Record(&version.record))
     }
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.

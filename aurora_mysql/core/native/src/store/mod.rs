@@ -15,6 +15,8 @@ mod entry_buffer;
 pub mod file;
 pub mod load;
 mod memtable;
+pub mod prune;
+pub mod reader;
 pub mod record;
 mod row_count;
 pub mod save;

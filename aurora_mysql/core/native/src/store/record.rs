@@ -95,6 +95,7 @@ pub fn join_entry(index_key: &[u8], primary_key: &[u8]) -> InlineKey {
 }
 
 /// Returns the index key and the primary key of an entry.
+#[inline]
 pub fn split_entry(entry: &[u8]) -> (&[u8], &[u8]) {
     let (keys, length) = entry.split_last_chunk().expect("an index entry ends with a length");
     keys.split_at(u16::from_le_bytes(*length).into())

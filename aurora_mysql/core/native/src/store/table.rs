@@ -25,6 +25,7 @@ pub struct TableData {
     pub dropped_trees: Mutex<Vec<IndexId>>,
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
+    pub has_exact_indexes: AtomicBool,
 }
 
 /// One definition of a table. It can't be read once a later one has replaced it.
@@ -33,8 +34,8 @@ pub struct Table {
     pub definition: Definition,
     /// The indexes that scans must not use yet.
     pub(super) unbuilt: RwLock<BTreeSet<IndexId>>,
-    /// While an inverted index is being filled, the primary keys that flushes have written. Those flushes write all of
-    /// their entries and the filler none, so the index has no outdated entry, and a search can count without the rows.
+    /// While an index is being filled, the primary keys that flushes have written. Those flushes write all of
+    /// their entries and the filler none, so the index has no outdated entry, and a search need not read the rows.
     pub(super) flushed_keys: Mutex<Option<BTreeSet<InlineKey>>>,
     is_replaced: AtomicBool,
 }
@@ -43,17 +44,16 @@ impl Table {
     pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
         let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
         let (temporary_trees, dropped_trees, is_dropped) = Default::default();
+        let (is_loading, has_exact_indexes) = (is_loading.into(), definition.history.has_exact_indexes.into());
         let data =
-            TableData { id, memtable, temporary_trees, dropped_trees, is_loading: is_loading.into(), is_dropped };
+            TableData { id, memtable, temporary_trees, dropped_trees, is_loading, is_dropped, has_exact_indexes };
         Self::over(Arc::new(data), definition)
     }
 
     fn over(data: Arc<TableData>, definition: Definition) -> Self {
         let unbuilt = definition.history.unbuilt.clone();
         let is_unfilled = |id| data.is_loading.load(SeqCst) || unbuilt.contains(&id);
-        let mut indexes = definition.list_index_ids().zip(&definition.schema.splitters);
-        let flushed_keys = indexes.any(|(id, it)| it.is_some() && is_unfilled(id)).then(BTreeSet::new).into();
-        drop(indexes);
+        let flushed_keys = definition.list_index_ids().skip(1).any(is_unfilled).then(BTreeSet::new).into();
         Self { data, unbuilt: unbuilt.into(), flushed_keys, definition, is_replaced: false.into() }
     }
 
@@ -73,7 +73,12 @@ impl Table {
     pub fn describe(&self) -> History {
         let mut history = self.definition.history.clone();
         history.unbuilt.clone_from(&self.unbuilt.read().unwrap());
+        history.has_exact_indexes = self.has_exact_indexes();
         history
+    }
+
+    pub fn has_exact_indexes(&self) -> bool {
+        self.data.has_exact_indexes.load(SeqCst)
     }
 
     pub fn is_built(&self, number: usize) -> bool {

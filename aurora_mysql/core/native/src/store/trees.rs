@@ -81,7 +81,7 @@ type EntryChange = (InlineKey, bool);
 pub struct IndexChanges<'a> {
     definition: &'a Definition,
     by_index: Vec<Vec<EntryChange>>,
-    /// The inverted indexes may lack the entries of replaced records.
+    /// The indexes may lack the entries of replaced records.
     is_filling: bool,
 }
 
@@ -94,13 +94,12 @@ impl<'a> IndexChanges<'a> {
     fn replace(&mut self, key: &[u8], old: Record, new: Record) {
         for (changes, number) in self.by_index.iter_mut().zip(1..) {
             let [old, new] = [old, new].map(|it| self.definition.read_index_keys(it, number).unwrap_or_default());
-            let writes_all = self.is_filling && self.definition.schema.get_splitter(number).is_some();
             let mut old_keys = old.iter().peekable();
             for index_key in new.iter() {
                 while let Some(removed) = old_keys.next_if(|&old_key| old_key < index_key) {
                     changes.push((join_entry(removed, key), false));
                 }
-                if old_keys.next_if_eq(&index_key).is_none() || writes_all {
+                if old_keys.next_if_eq(&index_key).is_none() || self.is_filling {
                     changes.push((join_entry(index_key, key), true));
                 }
             }

@@ -118,9 +118,22 @@ impl TableWrites {
         low: &[u8],
         high: &[u8],
     ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a RowChange)> + use<'a> {
+        self.search_entries(index, low, high).map(|(_, key, change)| (key, change))
+    }
+
+    /// Like `search`, but each item starts with its entry in the index.
+    pub fn search_entries<'a>(
+        &'a self,
+        index: Option<&[u8]>,
+        low: &[u8],
+        high: &[u8],
+    ) -> impl DoubleEndedIterator<Item = (&'a [u8], &'a [u8], &'a RowChange)> + use<'a> {
         let entries = index.map_or(Some(&self.by_key), |name| self.indexes.get(name).map(|index| &index.entries));
         let range = entries.filter(|_| low < high).map(|all| all.range::<[u8], _>((Included(low), Excluded(high))));
-        range.into_iter().flatten().map(|(_, &slot)| &self.changes[slot as usize]).map(|(key, one)| (&**key, one))
+        range.into_iter().flatten().map(|(entry, &slot)| {
+            let (key, change) = &self.changes[slot as usize];
+            (&**entry, &**key, change)
+        })
     }
 
     /// Returns up to `limit` changes that an index lacks. The caller computes their keys and calls `add_to_index`.

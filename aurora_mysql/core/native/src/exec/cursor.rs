@@ -1,0 +1,154 @@
+//! A cursor that reads the rows of a search in bounded pages, each of which starts where the last one has ended.
+
+use bumpalo::Bump;
+
+use super::access::StoredRow;
+use super::candidates::Step;
+use super::machine::{Cursor, Execution};
+use super::page::{Page, Progress};
+use super::plan::{CursorId, Index, Search};
+use crate::context::{Attempt, Declined, TableSnapshot};
+use crate::store::scan::KeyRange;
+use crate::value::Value;
+
+const MAX_PAGE_ROWS: usize = 256;
+/// If the wanted rows were not enough, each further page is this much larger.
+const PAGE_GROWTH: usize = 2;
+/// A union keeps and sorts each key.
+const UNION_KEY_WORK: usize = 15;
+
+/// The position in a search.
+#[derive(Default)]
+pub struct TableCursor<'a> {
+    /// The rest of the current page.
+    rows: &'a [StoredRow<'a>],
+    /// `None` after the last page.
+    rest: Option<(&'a Search, Box<Unread>)>,
+}
+
+struct Unread {
+    snapshot: TableSnapshot,
+    /// The remaining ranges, the current one last. Those of a union are the primary keys that it has found.
+    ranges: Vec<KeyRange>,
+    /// The ranges whose keys a union still has to find, each with the number of its scan.
+    united: Vec<(usize, KeyRange)>,
+    page_rows: usize,
+    progress: Progress,
+}
+
+impl<'a> TableCursor<'a> {
+    pub fn of_data(rows: &[&'a [u8]], arena: &'a Bump) -> Self {
+        Self { rows: arena.alloc_slice_fill_iter(rows.iter().map(|data| StoredRow { key: &[], data })), rest: None }
+    }
+
+    /// Moves the rest of the page to another arena. `find` returns the cursor's search with that arena's lifetime.
+    pub fn move_to<'b>(self, arena: &'b Bump, find: impl FnOnce(&'a Search) -> &'b Search) -> TableCursor<'b> {
+        let rows = arena.alloc_slice_fill_iter(self.rows.iter().map(|row| StoredRow::copy(arena, row.key, row.data)));
+        TableCursor { rows, rest: self.rest.map(|(search, unread)| (find(search), unread)) }
+    }
+}
+
+impl<'a> Execution<'a, '_> {
+    /// Starts a search. Returns `None` if its table is not in the row store.
+    pub fn open_search(&mut self, search: &'a Search) -> Attempt<Option<TableCursor<'a>>> {
+        let (state, table) = (&mut *self.state, search.scans[0].index.table);
+        let Some(snapshot) = state.snapshots[state.find_table(table)?].clone() else { return Ok(None) };
+        let (mut ranges, mut united) = (Vec::new(), Vec::new());
+        if let [scan] = &search.scans[..] {
+            ranges = state.list_ranges(scan)?;
+        } else {
+            for (number, scan) in search.scans.iter().enumerate() {
+                united.extend(state.list_ranges(scan)?.into_iter().map(|range| (number, range)));
+            }
+        }
+        if !search.backwards {
+            ranges.reverse();
+        }
+        let to_count = match search.reading.counted.map(|(_, limit)| limit.map(|at| state.registers[at])) {
+            None => 0,
+            Some(None) => usize::MAX,
+            Some(Some(Value::Int(count))) => usize::try_from(count.max(0)).unwrap_or(usize::MAX),
+            Some(Some(_)) => return Err(Declined::Value),
+        };
+        let page_rows = state.count_wanted(search).saturating_sub(to_count).clamp(1, MAX_PAGE_ROWS);
+        let unread = Unread { snapshot, ranges, united, page_rows, progress: Progress::new(to_count) };
+        Ok(Some(TableCursor { rows: &[], rest: Some((search, Box::new(unread))) }))
+    }
+
+    #[inline]
+    pub fn next_row(&mut self, at: CursorId) -> Attempt<Step<Option<StoredRow<'a>>>> {
+        if let Cursor::Table(cursor) = &mut self.state.cursors[at]
+            && (!cursor.rows.is_empty() || cursor.rest.is_none())
+        {
+            return Ok(Step::Done(cursor.rows.split_off_first().copied()));
+        }
+        let mut cursor = std::mem::take(&mut self.state.cursors[at]);
+        let step = match &mut cursor {
+            Cursor::Table(cursor) => self.refill(cursor).map(|()| Step::Unfinished),
+            Cursor::Locking(cursor) => self.next_locked(cursor).map(Step::Done),
+            Cursor::Candidates(cursor) => self.next_candidate(cursor),
+            _ => Err(Declined::Value),
+        };
+        self.state.cursors[at] = cursor;
+        step
+    }
+
+    /// Reads the next page, which may have no row.
+    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<()> {
+        let (search, unread) = cursor.rest.as_mut().ok_or(Declined::Value)?;
+        if !unread.united.is_empty() {
+            return self.unite_keys(search, unread);
+        }
+        let index = match &search.scans[..] {
+            [scan] => &scan.index,
+            scans => &Index { table: scans[0].index.table, number: 0, parts: Vec::new(), is_whole_key: true },
+        };
+        let Unread { snapshot, ranges, page_rows, progress, .. } = &mut **unread;
+        let page = self.view_index(snapshot, index, |view, state| {
+            Page::read(view, state, search, index, ranges, progress, *page_rows)
+        })?;
+        if let Some((counter, _)) = search.reading.counted {
+            let Value::Int(count) = &mut self.state.registers[counter] else { return Err(Declined::Value) };
+            *count += page.counted as i128;
+        }
+        cursor.rows = page.rows.into_bump_slice();
+        if page.has_cut_keys {
+            self.check_order(index, cursor.rows, true)?;
+        }
+        *page_rows = (cursor.rows.len() * PAGE_GROWTH).clamp(*page_rows, MAX_PAGE_ROWS);
+        if ranges.is_empty() {
+            cursor.rest = None;
+        }
+        Ok(())
+    }
+
+    /// Finds some primary keys of a union, without their rows. After the last one, it sorts them.
+    fn unite_keys(&mut self, search: &Search, unread: &mut Unread) -> Attempt<()> {
+        let Unread { snapshot, ranges: keys, united, .. } = unread;
+        let (number, mut range) = united.pop().ok_or(Declined::Value)?;
+        let (earlier, mut last) = (keys.len(), None);
+        if let KeyRange::Point(key) = &mut range {
+            keys.push(KeyRange::Point(std::mem::take(key)));
+        } else {
+            self.view_index(snapshot, &search.scans[number].index, |view, _| {
+                view.walk(&range, false, |entry| {
+                    keys.push(KeyRange::Point(entry.key.to_vec()));
+                    last = (keys.len() - earlier == MAX_PAGE_ROWS).then(|| entry.bytes.to_vec());
+                    Ok(last.is_none())
+                })
+            })?;
+        }
+        self.state.charge((keys.len() - earlier) * UNION_KEY_WORK)?;
+        if let Some(last) = last {
+            range.advance_past(&last, false);
+            united.push((number, range));
+        } else if united.is_empty() {
+            keys.sort_by(|one, other| one.get_start().cmp(other.get_start()));
+            keys.dedup_by(|one, other| one.get_start() == other.get_start());
+            if !search.backwards {
+                keys.reverse();
+            }
+        }
+        Ok(())
+    }
+}
