@@ -641,6 +641,10 @@ class Execution:
         """Add normalized keys and their rows to those of the locking search that has asked for them."""
 
     def set_work_limit(self, max_work: int | None) -> None: ...
+    def start_trace(self) -> None: ...
+    def read_trace(self) -> tuple[list[int], list[tuple[int, int, int, int, list[int], bool]]]:
+        """Return the labels of the candidates that have run, the most recent last, and each cursor's `LoopTrace`."""
+
     def recover(self) -> bool:
         """Continue with the program's other form of an operation that has failed. Return False if it has none."""
 

@@ -158,9 +158,10 @@ def _order_rows(queries: StatementBinder, query: BoundSelect, targets: list[Targ
         )
     # A row that a join finds several times gets the new values of its first match.
     if is_ordered or query.limit is not None or (has_values and is_join):
+        query.ties, query.keeps_order = Ties.READ_ORDER, True
+    if query.keeps_order or queries.planner.plan(query.reads).has_choices():
         input_order = find_input_order(queries, relations, query.reads)
         query.row_form = query.reads = replace(query.reads, input_order=input_order)
-        query.ties, query.keeps_order = Ties.READ_ORDER, True
     return TargetRows(queries, query, targets, is_ordered)
 
 

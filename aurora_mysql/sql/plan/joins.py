@@ -1,8 +1,12 @@
-"""Orders the tables of a query block as nested loops, and gives each loop its search and its conditions."""
+"""Orders the tables of a query block as nested loops, and gives each loop its search and its conditions.
+
+The result is the block's *reference plan*. It follows fixed rules, so that it can define the order of ties for every
+execution and instance. `candidates` derives the plans that may run in its place.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.sql.bound_tree import tree
@@ -17,13 +21,17 @@ from aurora_mysql.sql.type_rules import types
 
 #: A query with more equalities gets no conclusions from them, which take quadratic time.
 _MAX_EQUALITIES = 64
+#: Up to this many tables, a join may also start with a table that has no condition of its own, or with one that has.
+_MAX_SMALL_JOIN, _MAX_REORDERED_JOIN = 3, 12
+_MAX_OTHER_ORDERS = 3
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Loop:
     """Reads a source, or runs the `optional` side of an outer join, and then tests `filters`.
 
-    `query` fills a derived table, and may have more conditions than that table's own query.
+    `query` fills a derived table, and may have more conditions than that table's own query. The loop takes the
+    smallest of `search` and its `alternatives`. `conditions` are the filters and what those searches satisfy.
     """
 
     source: Source | None
@@ -31,6 +39,21 @@ class Loop:
     optional: Loops | None = None
     filters: list[Expr] = field(default_factory=list)
     query: Query | None = None
+    alternatives: Sequence[Search] = ()
+    conditions: Sequence[Expr] = ()
+
+    @property
+    def searches(self) -> Sequence[Search]:
+        return () if self.search is None else (self.search, *self.alternatives)
+
+    @property
+    def is_one_row(self) -> bool:
+        return isinstance(self.source, CurrentRow) if self.search is None else self.search.is_one_row
+
+    def with_searches(self, searches: Sequence[Search]) -> Loop:
+        satisfied = set.intersection(*[one.list_satisfied() for one in searches])
+        filters = [one for one in self.conditions if one not in satisfied]
+        return Loop(self.source, searches[0], filters=filters, alternatives=searches[1:], conditions=self.conditions)
 
 
 @dataclass(slots=True)
@@ -58,17 +81,27 @@ class Loops:
                 yield loop.source.query
             if isinstance(loop.source, SuppliedSource):
                 yield from loop.source.arguments
-            for one in loop.search.list_restrictions() if loop.search else ():
+            for one in [one for search in loop.searches for one in search.list_restrictions()]:
                 yield from one.values if one.query is None else (one.query,)
 
 
 @dataclass(frozen=True, slots=True)
 class BlockPlan:
-    """`merged` and `roots` are those of `Flattener`."""
+    """`merged` and `roots` are those of `Flattener`. `key` identifies the block."""
 
     loops: Loops
     merged: Merged
     roots: dict[Source, Source]
+    key: object
+
+    def count_one_row_loops(self) -> int:
+        """Return how many of the first loops read at most one row."""
+        return next((at for at, loop in enumerate(self.loops.loops) if not loop.is_one_row), len(self.loops.loops))
+
+    def has_choices(self) -> bool:
+        """Return False if no other plan can run in the place of this one."""
+        rest = self.loops.loops[self.count_one_row_loops() :]
+        return len(rest) > 1 or any(loop.search and loop.search.others for _, loop in self.loops.list_reads())
 
     def list_natural_order(self) -> list[tuple[Source, int, bool]]:
         """Return the order in which MySQL would read the rows with this plan, as columns of the block's own tables."""
@@ -100,6 +133,8 @@ class BlockPlan:
             order, is_complete = [] if isinstance(source, CurrentRow) else [(ROW_NUMBER, False)], True
             if loop.search is not None:
                 order, is_complete = loop.search.list_stored_order()
+                if any(one.list_stored_order() != (order, is_complete) for one in loop.alternatives):
+                    order, is_complete = [], False
                 settled.update((source, position) for position in loop.search.fixed)
             for position, descends in order:
                 at = skip_settled()
@@ -126,28 +161,61 @@ def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
     return all((find_column(term.value, {}) or term.value) in present for term in values)
 
 
+@dataclass(slots=True)
+class CompiledPlans:
+    """Relates a program to its plans: each has the label of its candidate, if any, and each loop its cursors."""
+
+    plans: list[tuple[BlockPlan, int | None]] = field(default_factory=list)
+    loops: dict[int, Loop] = field(default_factory=dict)
+
+
 class AccessPlanner:
     """Plans the blocks of one statement, each of them once.
 
     Attributes:
         uses_inverted_indexes: the statement takes no locks. Only an ordinary index has gaps that can be locked.
+        compiled: if EXPLAIN has set it, collects what the row lowering compiles.
     """
 
     def __init__(self, dependencies: Dependencies | None = None) -> None:
         self.dependencies = dependencies or Dependencies()
         self.uses_inverted_indexes = False
-        self._plans: dict[tuple[tree.Block, tuple[Expr, ...]], BlockPlan] = {}
+        self.compiled: CompiledPlans | None = None
+        self._plans: dict[object, BlockPlan] = {}
+        self._flattened: dict[object, tuple[Flattener, Nest]] = {}
 
     def plan(self, select: Select) -> BlockPlan:
-        """Return the plan of a block, which doesn't depend on its `input_order`."""
+        """Return the reference plan of a block, which doesn't depend on its `input_order`."""
         key = select.block, select.where
         if key not in self._plans:
             flattener = Flattener(self.dependencies)
             nest = flattener.flatten(select)
-            orderer = _LoopOrderer(self, flattener, *_find_wanted_order(select, flattener.merged))
-            loops = orderer.order(nest, set(nest.list_sources()))
-            self._plans[key] = BlockPlan(loops, flattener.merged, flattener.roots)
+            loops = _LoopOrderer(self, flattener, select).order(nest, set(nest.list_sources()))
+            self._plans[key] = BlockPlan(loops, flattener.merged, flattener.roots, key)
+            self._flattened[key] = flattener, nest
         return self._plans[key]
+
+    def list_join_orders(self, select: Select) -> Iterator[BlockPlan]:
+        """Yield plans in which another table follows the one-row loops of the reference plan."""
+        reference = self.plan(select)
+        (flattener, nest), start = self._flattened[reference.key], reference.count_one_row_loops()
+        first, *later = reference.loops.loops[start:]
+        if not later or len(later) >= _MAX_REORDERED_JOIN or (first.search is not None and first.search.is_obvious):
+            return
+        pending = {source for source, _ in Loops(loops=[first, *later]).list_reads()}
+        drivers = _LoopOrderer(self, flattener, select).list_drivers(nest, later, pending)
+        for driver in drivers[:_MAX_OTHER_ORDERS]:
+            loops = _LoopOrderer(self, flattener, select).order(nest, set(nest.list_sources()), {start: driver})
+            loops.loops[:start] = reference.loops.loops[:start]
+            yield replace(reference, loops=loops)
+
+    def adopt(self, plan: BlockPlan) -> None:
+        """Put the plan that has run in the place of its block's reference plan, for EXPLAIN."""
+        self._plans[plan.key] = plan
+
+    def note_plan(self, plan: BlockPlan, label: int | None) -> None:
+        if self.compiled is not None:
+            self.compiled.plans.append((plan, label))
 
     def plan_extremes(self, select: Select) -> list[tree.Scalar] | None:
         """Return subqueries that read each MIN and MAX from an end of an index, if there are no other aggregates."""
@@ -191,22 +259,31 @@ def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTe
 
 
 class _LoopOrderer:
-    def __init__(
-        self, planner: AccessPlanner, flattener: Flattener, order: Sequence[OrderTerm], wanted_order: WantedOrder
-    ) -> None:
+    def __init__(self, planner: AccessPlanner, flattener: Flattener, select: Select) -> None:
+        order, wanted_order = _find_wanted_order(select, flattener.merged)
         self._dependencies, self._merged, self._follows = planner.dependencies, flattener.merged, flattener.follows
         self._finds_terms = planner.uses_inverted_indexes
         self._order = [(find_column(term.value, self._merged), term.descends) for term in order]
         self._wanted_order = wanted_order
         self._owners: dict[Expr | Query, frozenset[object]] = {}
 
-    def order(self, nest: Nest, pending: set[Source]) -> Loops:
-        """Return the loops of a nest, and remove its tables from those that are `pending`."""
+    def list_drivers(self, nest: Nest, loops: Sequence[Loop], pending: set[Source]) -> list[Source]:
+        """Return the tables of `loops` that are worth reading first: for their own conditions, or for their order."""
+        conditions = [*nest.conditions, *self._list_implied(nest.conditions)]
+        owners = [self._find_owners(one) & pending for one in conditions]
+        owners += [frozenset(column[:1]) for column, _ in self._order[:1] if column and self._wanted_order.is_limited]
+        tables = [loop.source for loop in loops if loop.source is not None and self._can_start(loop.source, pending)]
+        is_small = len(tables) < _MAX_SMALL_JOIN
+        return [one for one in tables if is_small or {one} in owners or isinstance(one, DerivedSource)]
+
+    def order(self, nest: Nest, pending: set[Source], forced: Mapping[int, Source] | None = None) -> Loops:
+        """Return the loops of a nest, with `forced` tables at their depths, and remove its tables from `pending`."""
         members, untested, result = list(nest.members), list(nest.conditions), Loops()
         searchable = [*nest.conditions, *self._list_implied(nest.conditions)]
         result.filters = self._take_ready(untested, pending, is_last=not members)
         while members:
             ready = [one for one in members if len(members) > 1 and self._can_start(one, pending)] or members[:1]
+            ready = [forced[len(result.loops)]] if forced and len(result.loops) in forced else ready
             planned = [(*self._plan_member(member, searchable, untested, pending), member) for member in ready]
             _, search, member = max(planned, key=lambda choice: choice[0])
             members.remove(member)
@@ -216,12 +293,11 @@ class _LoopOrderer:
                 loop = Loop(None, optional=self.order(member, pending))
             else:
                 pending.discard(member)
-                loop, satisfied = Loop(member, search), set() if search is None else search.list_satisfied()
+                loop = Loop(member)
                 if isinstance(member, DerivedSource):
                     loop.query = push_conditions(member, searchable, self._merged, self._dependencies)
-                untested = [condition for condition in untested if condition not in satisfied]
-            loop.filters = self._take_ready(untested, pending, is_last=not members)
-            result.loops.append(loop)
+            loop.conditions = loop.filters = self._take_ready(untested, pending, is_last=not members)
+            result.loops.append(loop if search is None else loop.with_searches([search]))
         return result
 
     def _find_owners(self, node: Expr | Query) -> frozenset[object]:

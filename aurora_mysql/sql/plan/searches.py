@@ -1,10 +1,11 @@
-"""Chooses the index through which one table is read. The choice follows fixed rules, not statistics."""
+"""Lists the searches through which one table can be read, and ranks them by fixed rules for the reference plan."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import islice, product
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
@@ -16,6 +17,9 @@ ColumnOrder = Sequence[tuple[int, bool]]
 #: Columns of these types have few values, so an equality selects many rows.
 _COARSE_TYPES = ("tinyint", "bit", "enum", "set")
 _MAX_CODE_CHARS = 30
+#: A search for this many unique keys is so cheap that no other is considered.
+_MAX_OBVIOUS_KEYS = 16
+_MAX_UNIONS = 4
 
 
 @dataclass
@@ -58,7 +62,7 @@ class WantedOrder:
     for_groups: bool = False
 
 
-@dataclass
+@dataclass(eq=False)
 class Search:
     """Reads ranges of one index, or the union of ranges of several in the order of the primary key."""
 
@@ -71,6 +75,8 @@ class Search:
     usable: tuple[str, ...] = ()
     #: If there are any, `scans` has the whole primary key, of which only the rows that one of these finds are read.
     inverted: tuple[InvertedScan, ...] = ()
+    #: The searches that the rules rank lower, but that may be better for some values.
+    others: Sequence[Search] = ()
 
     def __post_init__(self) -> None:
         self.index, self.ranges = self.scans[0][0], list[Range]()
@@ -92,6 +98,18 @@ class Search:
     def index_names(self) -> list[str]:
         indexes = [one.index for one in self.inverted] or [index for index, _ in self.scans]
         return list(dict.fromkeys(index.name for index in indexes))
+
+    @property
+    def has_subquery(self) -> bool:
+        return any([one.query is not None for one in self.list_restrictions()])
+
+    @property
+    def is_obvious(self) -> bool:
+        """True if the search gives a few unique keys."""
+        if self.is_one_row or not self.has_unique_keys:
+            return self.is_one_row
+        counts = [math.prod([len(one.values) or math.inf for one in each.prefix]) for each in self.ranges]
+        return sum(counts) <= _MAX_OBVIOUS_KEYS
 
     def list_restrictions(self) -> Iterator[Restriction]:
         yield from (one for each in self.ranges for one in each.restrictions)
@@ -152,15 +170,45 @@ def choose_search(
     searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
     if not any([one.is_narrow for one in searches]):
         searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
-    best = searches[0]
     if len(searches) > 1:
-        best = max(searches, key=lambda search: rank_search(search, condition_count, wanted_order))
+        searches.sort(key=lambda search: rank_search(search, condition_count, wanted_order), reverse=True)
+    best = searches[0]
+    if not best.is_obvious:
+        best.others = [one for one in searches[1:] if one.index in indexes or one.inverted]
+        best.others += _list_further(source, indexes, common, alternatives, wanted_order)
+    for search in best.others:
+        search.usable = usable
     best.usable = usable
     if not best.is_ordered:
         best.backwards = bool(order := best.list_order()) and all(descends for _, descends in order)
     if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
         best.index, best.scans = known.key, ((known.key, best.scans[0][1]),)
     return best
+
+
+def _list_further(
+    source: TableSource,
+    indexes: Sequence[TableIndex],
+    common: Alternative,
+    alternatives: Sequence[Alternative],
+    wanted_order: WantedOrder,
+) -> Iterator[Search]:
+    """Yield searches that the rules don't rank: without subqueries, and unions that use each side of an OR."""
+    if len(plain := [one for one in common if one.query is None]) < len(common):
+        search = choose_search(source, plain, alternatives, len(common), wanted_order)
+        stops_early = wanted_order.is_limited
+        yield from (one for one in (search, *search.others) if one.is_restricted or (one.is_ordered and stops_early))
+        return
+    options = []
+    for own in alternatives:
+        matches = [(index, _match(index, exclude_contradictions(source.table, [*common, *own]))) for index in indexes]
+        positions = {one.position for one in own}
+        matches = [match for match in matches if any(one.position in positions for one in match[1].restrictions)]
+        options.append(sorted(matches, key=lambda match: -_weigh(source.table, match[1])))
+    for union in islice(product(*options), _MAX_UNIONS):
+        if len(used := dict(union)) > 1:
+            scans = tuple((index, tuple(one for other, one in union if other is index)) for index in used)
+            yield Search(source.table, scans)
 
 
 def rank_search(search: Search, condition_count: int, wanted_order: WantedOrder) -> tuple[float, ...]:

@@ -5,9 +5,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import Execution
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
@@ -36,8 +37,9 @@ async def try_run(
     params: Sequence[Value],
     *,
     latest: bool = False,
+    observe: Callable[[Execution], None] | None = None,
 ) -> Found | None:
-    """Run a program as a plain read, or with `latest` on the newest rows."""
+    """Run a program as a plain read, or with `latest` on the newest rows. `observe` gets the new execution."""
     if program is None:
         return None
     has_terms = any([use.has_terms for use in program.tables])
@@ -56,6 +58,8 @@ async def try_run(
     )
     if has_terms:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
+    if observe is not None:
+        observe(attempt.execution)
     try:
         while (request := attempt.step()) is not None:
             target, arguments = request

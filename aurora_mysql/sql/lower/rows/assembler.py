@@ -6,7 +6,7 @@ import json
 import zoneinfo
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import tzinfo
 from functools import cache, partial
 from importlib import resources
@@ -61,6 +61,8 @@ class Assembler:
         self._collations: dict[str, int] = {}
         self._calls: list[Requested] = []
         self._tables: dict[int, TableUse] = {}
+        #: The ids of the tables that the program must scan, whichever candidates it chooses.
+        self.scanned_tables: set[int] = set()
         self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
@@ -122,6 +124,9 @@ class Assembler:
     def make_cursor(self) -> int:
         return next(self._cursors)
 
+    def seek(self, cursor: int, searches: list[Data]) -> None:
+        self.emit(*(("SeekBest", cursor, searches) if len(searches) > 1 else ("Seek", cursor, searches[0])))
+
     def make_buffer(self) -> Buffer:
         """Return a new buffer, which is empty whenever execution passes this point."""
         buffer = next(self._buffers)
@@ -158,11 +163,9 @@ class Assembler:
 
     def use_table(self, use: TableUse) -> None:
         earlier = self._tables.get(use.table.id, use)
+        self.scanned_tables.update([use.table.id] if use.is_scanned else ())
         self._tables[use.table.id] = TableUse(
-            use.table,
-            earlier.is_scanned or use.is_scanned,
-            earlier.is_fetched and use.is_fetched,
-            earlier.has_terms or use.has_terms,
+            use.table, False, earlier.is_fetched and use.is_fetched, earlier.has_terms or use.has_terms
         )
 
     def finish(self) -> RowProgram:
@@ -197,7 +200,8 @@ class Assembler:
                 raise
             raise NeedsDuckDB from error  # a separator with bytes that are not UTF-8
         size_bytes = _BYTES_PER_CHAR * len(text) + sum(len(one) for one in constants if isinstance(one, str | bytes))
-        return RowProgram(native, tuple(self._tables.values()), tuple(self._calls), self.needs_python, size_bytes)
+        uses = [replace(use, is_scanned=True) if at in self.scanned_tables else use for at, use in self._tables.items()]
+        return RowProgram(native, tuple(uses), tuple(self._calls), self.needs_python, size_bytes)
 
 
 def describe_zone(zone: tzinfo) -> bytes | int:

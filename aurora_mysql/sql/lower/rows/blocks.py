@@ -6,16 +6,20 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import Groups, Select
+from aurora_mysql.sql.bound_tree.query_tree import Groups, Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm, WindowCall
 from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
+from aurora_mysql.sql.lower.rows.choices import ChoiceCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
+from aurora_mysql.sql.plan.candidates import list_candidates
 from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order
-from aurora_mysql.sql.plan.joins import covers
+from aurora_mysql.sql.plan.joins import BlockPlan, Loops, covers
 
 #: Emits the instructions that run a body for each of some rows.
 Stage = Callable[[Body], None]
+#: Each candidate repeats its subqueries, so a block that starts after this many instructions gets only one.
+_MAX_CHOICE_POSITION = 1500
 
 
 class BlockCompiler:
@@ -23,8 +27,21 @@ class BlockCompiler:
 
     def __init__(self, compiler: ExpressionCompiler, select: Select, wanted: int | None) -> None:
         self._compiler, self._code, self._select = compiler, compiler.code, select
-        self._plan = compiler.planner.plan(select)
-        self._loops = LoopCompiler(compiler, self._plan, select.list_later_expressions())
+        reference = compiler.planner.plan(select)
+        compiler.merged.update(reference.merged)
+        self._input_order = list(expand_order(select.input_order, compiler.merged))
+        self._order = list(expand_order(select.order, compiler.merged))
+        is_plain, whole_order = select.groups is None and not select.windows, [*self._order, *self._input_order]
+        # The first of several equal rows supplies the sort keys that are not selected.
+        sorts_last = is_plain and bool(select.distinct) and not covers(select.distinct, select.order)
+        self._sorts_last = sorts_last and reference.count_sorted(whole_order) < len(whole_order)
+        self._keeps_rows = is_plain and not self._sorts_last
+        #: The order in which rows enter the later stages. A stable sort by the final order also serves DISTINCT.
+        self._first_order = whole_order if self._keeps_rows else self._input_order
+        has_limit = select.limit is not None or (wanted is not None and select.offset is None)
+        self._is_limited = self._keeps_rows and has_limit and not select.counts_all_rows
+        self._plans = self._list_plans(reference)
+        self._loops = LoopCompiler(compiler, self._plans, select.list_later_expressions())
         #: The registers that a stage must keep if it buffers its rows.
         self._live = list(self._loops.live)
         self._wanted = None if wanted is None else self._code.add_constant(wanted)
@@ -72,36 +89,77 @@ class BlockCompiler:
         if left is not None and right is not None:
             self._code.emit("JumpIf", "True", self._code.compute("Compare", operator, left, right), label)
 
+    def _list_plans(self, reference: BlockPlan) -> list[BlockPlan]:
+        compiler, select, reads = self._compiler, self._select, list(reference.loops.list_reads())
+        if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source, _ in reads):
+            return [reference]
+        find_inputs = partial(compiler.planner.dependencies.find_all, merged=compiler.merged)
+        if VOLATILE in find_inputs(reference.loops.list_expressions()):
+            return [reference]
+        plans = list_candidates(compiler.planner, select, self._rate_stop)
+        if any(lock.on_conflict == "Skip" or lock.only_matches for lock in (compiler.locks or {}).values()):
+            # A sort would lock the rows beyond LIMIT, which other workers of a queue should get.
+            plans = [one for one in plans if self._rate_stop(one) >= self._rate_stop(reference)] or [reference]
+        kept = [term.value for term in (*self._first_order, *select.distinct)] + list(select.having and select.items)
+        # The stages keep a volatile value in one register, and so can be compiled only once.
+        return plans[:1] if self._code.length > _MAX_CHOICE_POSITION or VOLATILE in find_inputs(kept) else plans
+
+    def _rate_stop(self, plan: BlockPlan) -> int:
+        """Return 2 if LIMIT ends the loops of a plan, 1 if they must first complete a run of ties, and else 0."""
+        if not self._is_limited:
+            return 0
+        if (sorted_terms := plan.count_sorted(self._first_order)) == len(self._first_order):
+            return 2
+        return int(sorted_terms > 0 and not self._select.having and not self._select.distinct)
+
     def _build_stages(self) -> Stage:
-        select, merged = self._select, self._compiler.merged
-        input_order, order = (list(expand_order(terms, merged)) for terms in (select.input_order, select.order))
-        keeps_rows = select.groups is None and not select.windows
-        # The first of several equal rows supplies the sort keys that are not selected.
-        sorts_last = keeps_rows and bool(select.distinct) and not covers(select.distinct, select.order)
-        sorts_last = sorts_last and self._plan.count_sorted([*order, *input_order]) < len(order) + len(input_order)
-        keeps_rows = keeps_rows and not sorts_last
-        # A stable sort by the final order, if it comes first, also serves DISTINCT.
-        first_order = [*order, *input_order] if keeps_rows else input_order
-        sorted_terms = self._plan.count_sorted(first_order)
-        is_sorted = sorted_terms == len(first_order)
-        if keeps_rows and self._plan.count_sorted(input_order) == len(input_order):
-            first_order = order
-        wanted = self._wanted if keeps_rows and (is_sorted or sorted_terms) else None
-        stage: Stage = partial(self._loops.emit, wanted=wanted)
-        if not is_sorted:
-            is_cut = wanted is not None and not select.having and not select.distinct
-            stage = partial(self._sort, stage, first_order, sorted_terms if is_cut else 0)
+        select, plan = self._select, self._plans[0]
+        self._compiler.planner.note_plan(plan, None)
+        stage: Stage = self._choose if len(self._plans) > 1 else partial(self._read, plan, plan.loops)
+        if self._keeps_rows:
+            return stage
         if select.groups is not None:
             stage = partial(self._group, stage, select.groups)
         if select.having:
             stage = partial(self._filter, stage)
         if select.windows:
             stage = partial(self._add_windows, stage)
-        if sorts_last:
-            return partial(self._sort, partial(self._deduplicate, stage), order, 0)
-        if order and not keeps_rows:
-            stage = partial(self._sort, stage, order, 0)
+        if self._sorts_last:
+            return partial(self._sort, partial(self._deduplicate, stage), self._order, 0)
+        if self._order:
+            stage = partial(self._sort, stage, self._order, 0)
         return partial(self._deduplicate, stage) if select.distinct else stage
+
+    def _choose(self, body: Body) -> None:
+        choice, live = ChoiceCompiler(self._compiler, self._loops, self._plans), list(self._live)
+        read, wanted = partial(self._read, matches=choice.matches), self._wanted if self._is_limited else None
+        self._loops.emit(
+            choice.shared, lambda: self._replay(choice.emit(read, self._rate_stop, live, wanted), live, body)
+        )
+
+    def _read(self, plan: BlockPlan, nest: Loops, body: Body, matches: Register | None = None) -> None:
+        """Emit loops of a plan, and the stages that its early stop depends on. `matches` counts the loops' rows."""
+        select, order, stops = self._select, self._first_order, self._rate_stop(plan)
+        sorted_terms = plan.count_sorted(order)
+
+        def emit_loops(inner: Body) -> None:
+            def emit_match() -> None:
+                if matches is not None:
+                    self._code.emit("Increment", matches, 1)
+                inner()
+
+            self._loops.emit(nest, emit_match, self._wanted if stops else None)
+
+        stage: Stage = emit_loops
+        if sorted_terms < len(order):
+            if self._keeps_rows and plan.count_sorted(self._input_order) == len(self._input_order):
+                order = self._order
+            stage = partial(self._sort, stage, order, sorted_terms if stops else 0)
+        if self._keeps_rows and select.having:
+            stage = partial(self._filter, stage)
+        if self._keeps_rows and select.distinct:
+            stage = partial(self._deduplicate, stage)
+        stage(body)
 
     def _remember(self, exprs: Sequence[Expr]) -> None:
         """Evaluate the expressions that could give another value next time, and keep their values with the row."""

@@ -14,10 +14,11 @@ from functools import cached_property
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Assembler
+from aurora_mysql.sql.lower.rows.assembler import Assembler, Data
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import QueryCompiler, compile_query
 from aurora_mysql.sql.lower.rows.searches import compile_search
+from aurora_mysql.sql.plan.candidates import add_alternatives
 from aurora_mysql.sql.plan.dependencies import list_parts
 from aurora_mysql.sql.plan.joins import AccessPlanner, Loops
 from aurora_mysql.sql.plan.locks import Lock
@@ -73,11 +74,11 @@ class _Read:
     """A search of a table. On the optional side of an outer join, it may also give a row of NULLs."""
 
     source: TableSource
-    search: Search
+    searches: Sequence[Search]
     is_optional: bool
 
     def list_values(self) -> Iterator[Expr | Query]:
-        for one in (one for searched in self.search.ranges for one in searched.restrictions):
+        for one in (one for search in self.searches for one in search.list_restrictions()):
             yield from one.values if one.query is None else (one.query,)
 
 
@@ -108,7 +109,7 @@ class _RangeCompiler:
             if isinstance(step, _Read):
                 self._emit_read(step, self._take_dependents(step, pending))
             elif isinstance(step, Select):
-                plan = self._compiler.planner.plan(step)
+                plan = add_alternatives(self._compiler.planner.plan(step))
                 self._compiler.merged.update(plan.merged)
                 values = [*plan.loops.list_expressions(), *step.list_later_expressions()]
                 values += [item for select in plan.merged.values() for item in select.list_later_expressions()]
@@ -147,7 +148,7 @@ class _RangeCompiler:
         if not width and (compiler.locks or {})[source].mode is None:
             self._done.add(source)
             return
-        search = self._try_compile(read, width) if width or read.search.is_restricted else None
+        search = self._try_compile(read, width) if width or read.searches[0].is_restricted else None
         (self._failed if search is None else self._done).add(source)
         if search is None:
             self.emit(dependents)
@@ -157,7 +158,7 @@ class _RangeCompiler:
             compiler.columns,
             compiler.columns | {(source, at): one for at, one in enumerate(registers)},
         )
-        code.emit("Seek", cursor, search)
+        code.seek(cursor, search)
         with code.skippable() as end:
             start, body = code.place(code.make_label()), code.make_label()
             code.emit("NextRow", cursor, registers[0] if registers else 0, width, end)
@@ -173,12 +174,12 @@ class _RangeCompiler:
                 code.emit("Jump", body)
         compiler.columns = columns
 
-    def _try_compile(self, read: _Read, width: int) -> object:
-        """Return the operand of `Seek`, or None if the program can't compute the searched values."""
+    def _try_compile(self, read: _Read, width: int) -> list[Data] | None:
+        """Return the compiled searches, or None if the program can't compute the searched values."""
         compiler = self._compiler
         saved, length = (compiler.columns, compiler.known, compiler.merged, compiler.is_repeated), self.code.length
         try:
-            return compile_search(compiler, read.source, read.search, None, width)
+            return [compile_search(compiler, read.source, one, None, width) for one in read.searches]
         except NeedsDuckDB:
             compiler.columns, compiler.known, compiler.merged, compiler.is_repeated = saved
             self.code.truncate(length)
@@ -190,7 +191,7 @@ def _list_reads(loops: Loops, *, is_optional: bool) -> Iterator[_Read]:
         if loop.optional is not None:
             yield from _list_reads(loop.optional, is_optional=True)
         elif isinstance(loop.source, TableSource) and loop.search is not None:
-            yield _Read(loop.source, loop.search, is_optional)
+            yield _Read(loop.source, loop.searches, is_optional)
 
 
 def _list_queries(nodes: Iterable[Expr | Query]) -> list[Query]:

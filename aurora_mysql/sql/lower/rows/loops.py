@@ -8,12 +8,13 @@ from functools import partial
 
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Expr, Query, Source, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Buffer, Register
+from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.searches import compile_search
 from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
+from aurora_mysql.sql.plan.searches import Search
 
 #: Emits the instructions for one row. They end by falling through.
 Body = Callable[[], None]
@@ -24,16 +25,17 @@ class LoopCompiler:
 
     Attributes:
         live: the registers of the columns that `later` reads.
+        filled: the derived tables that are computed before the loops.
     """
 
-    def __init__(self, compiler: ExpressionCompiler, plan: BlockPlan, later: Iterable[Expr]) -> None:
-        self._compiler, self._code, self._plan = compiler, compiler.code, plan
-        compiler.merged.update(plan.merged)
+    def __init__(self, compiler: ExpressionCompiler, plans: Sequence[BlockPlan], later: Iterable[Expr]) -> None:
+        self._compiler, self._code = compiler, compiler.code
         kept = compiler.planner.dependencies.find_all(later, compiler.merged)
-        used = kept | compiler.planner.dependencies.find_all(plan.loops.list_expressions(), compiler.merged)
+        evaluated = [one for plan in plans for one in plan.loops.list_expressions()]
+        used = kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged)
         self._registers: dict[Source, list[Register]] = {}
-        self._filled: dict[Source, Buffer] = {}
-        for source, _ in plan.loops.list_reads():
+        self.filled: dict[Source, Buffer] = {}
+        for source, _ in plans[0].loops.list_reads():
             if isinstance(source, CurrentRow):
                 continue
             if type(source) is Source:
@@ -45,19 +47,29 @@ class LoopCompiler:
             compiler.columns.update(zip(((source, at) for at in positions), self._registers[source], strict=True))
         self.live = sorted(compiler.columns[one] for one in kept if one[0] in self._registers)
 
-    def emit(self, body: Body, wanted: Register | None = None) -> None:
-        """Emit the loops, which the body probably leaves after `wanted` rows."""
-        for source, loop in self._plan.loops.list_reads():
-            if isinstance(source, DerivedSource) and self._must_fill_first(source):
-                self._filled[source] = self._fill(source, loop.query)
-        self._emit_nest(self._plan.loops, body, wanted)
+    def emit(self, nest: Loops, body: Body, wanted: Register | None = None) -> None:
+        """Emit loops, which the body probably leaves after `wanted` rows."""
+        self.fill_derived_tables(nest, only_volatile=True)
+        self._emit_nest(nest, body, wanted)
 
-    def _must_fill_first(self, source: DerivedSource) -> bool:
-        """Return True for a table with RAND() or the like, in which every row of the outer loops must find the same."""
+    def fill_derived_tables(self, nest: Loops, *, only_volatile: bool) -> None:
+        """Fill derived tables now. In one with RAND() or the like, every row of the outer loops must find the same."""
+        for source, loop in nest.list_reads():
+            if isinstance(source, DerivedSource) and self._can_fill(source, only_volatile):
+                self.filled[source] = self._fill(source, loop.query)
+
+    def compile_searches(self, source: TableSource, searches: Sequence[Search], wanted: Register | None) -> list[Data]:
+        """Compile searches, whose values become known, so that each is computed once."""
+        compiler = self._compiler
+        for value in [value for search in searches for one in search.list_restrictions() for value in one.values]:
+            compiler.known[value] = compiler.compile(value)
+        return [compile_search(compiler, source, one, wanted, len(self._registers[source])) for one in searches]
+
+    def _can_fill(self, source: DerivedSource, only_volatile: bool) -> bool:
         inputs = self._compiler.planner.dependencies.find_all([source.query], self._compiler.merged)
-        if VOLATILE not in inputs or STATE in inputs:
+        if (only_volatile and VOLATILE not in inputs) or STATE in inputs or source in self.filled:
             return False
-        if len(source.readers) > 1:
+        if VOLATILE in inputs and len(source.readers) > 1:
             raise NeedsDuckDB  # each reader would compute its own copy of the CTE
         return not any(owner in self._registers for owner, _ in inputs)
 
@@ -78,7 +90,7 @@ class LoopCompiler:
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
             with code.skippable() as end:
                 compiler.jump_unless(loop.filters, end)
-                if cursor is not None and compiler.locks is not None:
+                if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
                     code.emit("LockMatch", cursor, end)
                 self._emit_loops(loops[1:], body, wanted)
             compiler.is_repeated = was_repeated
@@ -87,9 +99,12 @@ class LoopCompiler:
             self._emit_optional(loop.optional, emit_rest, wanted)
         elif isinstance(loop.source, CurrentRow):
             emit_rest()
-        elif isinstance(loop.source, TableSource) and loop.search is not None:
+        elif isinstance(loop.source, TableSource) and cursor is not None:
             registers = self._registers[loop.source]
-            code.emit("Seek", cursor, compile_search(compiler, loop.source, loop.search, wanted, len(registers)))
+            with compiler.forgetting():
+                code.seek(cursor, self.compile_searches(loop.source, loop.searches, wanted))
+            if compiler.planner.compiled is not None:
+                compiler.planner.compiled.loops[cursor] = loop
             with code.skippable() as end:
                 start = code.place(code.make_label())
                 code.emit("NextRow", cursor, registers[0] if registers else 0, len(registers), end)
@@ -99,7 +114,7 @@ class LoopCompiler:
             number, *registers = self._registers[loop.source]
             code.emit("Copy", number, code.add_constant(0))
             start, earlier = code.place(code.make_label()), code.compute("Copy", number)
-            rows = self._filled[loop.source] if loop.source in self._filled else self._fill(loop.source, loop.query)
+            rows = self.filled[loop.source] if loop.source in self.filled else self._fill(loop.source, loop.query)
             with code.scan(rows, registers):
                 code.emit("Increment", number, 1)
                 emit_rest()

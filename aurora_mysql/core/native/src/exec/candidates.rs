@@ -105,7 +105,7 @@ impl<'a> Execution<'a, '_> {
         })
     }
 
-    fn list_probes(&mut self, scan: &'a InvertedScan) -> Attempt<Vec<Probe<'a>>> {
+    pub fn list_probes(&mut self, scan: &'a InvertedScan) -> Attempt<Vec<Probe<'a>>> {
         require(scan.guard.is_none_or(|at| self.state.registers[at] == Value::Int(1)), Declined::Value)?;
         match (scan.terms, self.state.registers[scan.value]) {
             (_, Value::Null) => Ok(Vec::new()),
@@ -163,7 +163,7 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Returns the number of a probe's entries if that is below `limit`, or else some number that is not.
-    fn count_entries(&mut self, probe: &Probe, limit: usize) -> Attempt<usize> {
+    pub fn count_entries(&mut self, probe: &Probe, limit: usize) -> Attempt<usize> {
         let mut count = 0;
         self.read_entries(&mut probe.clone(), limit, false, |_| count += 1)?;
         Ok(count)

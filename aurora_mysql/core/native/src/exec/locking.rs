@@ -101,7 +101,8 @@ impl<'a> Execution<'a, '_> {
     pub fn open_locking(&mut self, search: &'a Search, lock: &'a Locking) -> Attempt<Option<LockingCursor<'a>>> {
         let (context, table) = (self.context.ok_or(Declined::SessionState)?, search.scans[0].index.table);
         let locks_gaps = context.options.isolation.locks_gaps();
-        let mut mode = lock.mode.filter(|_| !self.flags.skips_locks && (locks_gaps || lock.at_read_committed));
+        let skips_locks = self.flags.skips_locks || self.state.choices.is_dry_run();
+        let mut mode = lock.mode.filter(|_| !skips_locks && (locks_gaps || lock.at_read_committed));
         let mut is_skipped = false;
         if let Some(wanted) = mode {
             let mut is_whole = context.try_lock_table(table, wanted)?;
@@ -175,6 +176,9 @@ impl<'a> Execution<'a, '_> {
 
     /// Locks the current row at READ COMMITTED, once it has passed its conditions. Returns false if it is skipped.
     pub fn lock_match(&mut self, at: CursorId) -> Attempt<bool> {
+        if let Some(trace) = self.state.searches.trace.get_mut(at) {
+            trace.matches += 1;
+        }
         let (Cursor::Locking(cursor), Some(context)) = (&self.state.cursors[at], self.context) else { return Ok(true) };
         let Some((mode, row)) = cursor.mode.zip(cursor.current).filter(|_| !cursor.locks_gaps) else { return Ok(true) };
         self.state.work += LOCK_WORK;

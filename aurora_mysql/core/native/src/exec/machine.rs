@@ -10,7 +10,9 @@ use bumpalo::Bump;
 
 use super::buffer::Buffer;
 use super::candidates::{CandidateCursor, Step};
+use super::choice::Choices;
 use super::cursor::TableCursor;
+use super::estimates::SearchChoices;
 use super::functions::{Environment, Zone};
 use super::locking::{LockingCursor, SuppliedRows};
 use super::plan::{
@@ -123,6 +125,10 @@ pub struct State<'a> {
     pub snapshots: Vec<Option<TableSnapshot>>,
     pub supplied: Option<SuppliedRows<'a>>,
     pub text_searches: Vec<text_search::TextSearch<'a>>,
+    pub choices: Choices,
+    pub searches: SearchChoices,
+    /// How often the cursors have been asked for a row.
+    pub rows_read: usize,
     position: usize,
     pub start_time_us: Option<i64>,
     pub work: usize,
@@ -161,6 +167,9 @@ impl<'a> State<'a> {
             snapshots,
             supplied: None,
             text_searches: Vec::new(),
+            choices: Choices::default(),
+            searches: SearchChoices::default(),
+            rows_read: 0,
             position: code.labels[0],
             start_time_us: None,
             work: 0,
@@ -367,6 +376,8 @@ impl<'a> Execution<'a, '_> {
                     jump = (!std::mem::replace(&mut state.registers[*flag], Value::Int(1)).is_null()).then_some(label);
                 }
                 OnFailure(label) => state.on_failure = *label,
+                Choose(choice) => jump = Some(self.choose(choice, self.state.position - 1)?),
+                EndChoice => jump = self.end_choice()?,
                 Halt => return Ok(None),
 
                 Seek(cursor, search) => {
@@ -374,10 +385,18 @@ impl<'a> Execution<'a, '_> {
                         return Ok(Some(request));
                     }
                 }
+                SeekBest(cursor, searches) => {
+                    if let Some(request) = self.seek_best(*cursor, searches)? {
+                        return Ok(Some(request));
+                    }
+                }
                 LockMatch(cursor, label) => jump = (!self.lock_match(*cursor)?).then_some(label),
                 NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
-                    Step::Done(Some(row)) => self.load(*first, *width, row.data),
-                    Step::Done(None) => jump = Some(label),
+                    Step::Done(Some(row)) => {
+                        self.load(*first, *width, row.data);
+                        jump = self.count_read(*cursor)?;
+                    }
+                    Step::Done(None) => (jump, self.state.rows_read) = (Some(label), self.state.rows_read + 1),
                     Step::Unfinished => is_unfinished = true,
                 },
                 TextSearch(to, index, mode, from, refusal) => match state.registers[*from] {
@@ -439,7 +458,8 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Opens a cursor, or returns the request for the rows of a table that is not in the row store.
-    fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
+    pub fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
+        self.trace_seek(at, search)?;
         let opened = match &search.locking {
             Some(locking) => self.open_locking(search, locking)?.map(|cursor| Cursor::Locking(Box::new(cursor))),
             None if !search.inverted.is_empty() => Some(Cursor::Candidates(Box::new(self.open_inverted(search)?))),

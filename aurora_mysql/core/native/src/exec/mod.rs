@@ -6,9 +6,11 @@
 mod access;
 mod buffer;
 mod candidates;
+mod choice;
 mod compare;
 mod cursor;
 pub mod decimal;
+pub mod estimates;
 pub mod functions;
 mod grouping;
 pub mod locking;

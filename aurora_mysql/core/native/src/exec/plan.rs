@@ -5,6 +5,7 @@
 
 use serde::Deserialize;
 
+use super::choice::Choice;
 use super::functions::Function;
 use crate::ids::TableId;
 use crate::inverted::text_query::Mode as TextMode;
@@ -64,12 +65,17 @@ pub enum Instruction {
     Once(Register, Label),
     /// Sets or clears the label at which the program continues if an instruction can't compute its values.
     OnFailure(Option<Label>),
+    /// Jumps to one of several plans, each of which continues at the same `EndChoice`.
+    Choose(Box<Choice>),
+    EndChoice,
     Halt,
 
     /// Opens a cursor on a search. `NextRow` decodes the first columns of its next row, or jumps after the last row.
     Seek(CursorId, Box<Search>),
+    /// Like `Seek`, with the search that has the fewest rows.
+    SeekBest(CursorId, Vec<Search>),
     NextRow(CursorId, Register, usize, Label),
-    /// Follows the conditions of a locking search. Jumps if SKIP LOCKED passes over the cursor's row.
+    /// Follows the conditions of a locking or traced search. Jumps if SKIP LOCKED passes over the cursor's row.
     LockMatch(CursorId, Label),
     /// Prepares the search of a full-text index for a string, and returns its number. The call reports an invalid string.
     TextSearch(Register, Box<Index>, TextMode, Register, CallId),

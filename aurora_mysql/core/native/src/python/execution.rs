@@ -17,6 +17,7 @@ use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::context::{Declined, SessionFlags, TableSnapshot};
 use crate::exec::StoredRow;
+use crate::exec::estimates::{LoopTrace, MAX_PROBE_ENTRIES};
 use crate::exec::machine::{self, Destination, State};
 use crate::ids::Lsn;
 use crate::transaction::context::Context;
@@ -148,6 +149,22 @@ impl Execution {
 
     fn set_work_limit(&mut self, max_work: Option<usize>) {
         self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| state.max_work = max_work.unwrap_or(usize::MAX));
+    }
+
+    fn start_trace(&mut self) {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
+            state.searches.trace = vec![LoopTrace::default(); state.cursors.len()];
+        });
+    }
+
+    fn read_trace<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.state.lock().unwrap().0.with_dependent(|_, state| {
+            let describe = |it: &LoopTrace| {
+                let is_lower_bound = it.probed.contains(&MAX_PROBE_ENTRIES);
+                (it.search, it.seeks, it.rows, it.matches, it.probed.clone(), is_lower_bound)
+            };
+            (&state.choices.trace, state.searches.trace.iter().map(describe).collect::<Vec<_>>()).into_bound_py_any(py)
+        })
     }
 
     fn recover(&mut self) -> bool {

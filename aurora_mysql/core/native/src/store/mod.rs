@@ -12,6 +12,7 @@ mod crash_test;
 pub mod definition;
 pub mod disk;
 mod entry_buffer;
+mod estimates;
 pub mod file;
 pub mod load;
 mod memtable;

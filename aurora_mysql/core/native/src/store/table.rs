@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
 
 use super::definition::{Definition, History, IndexId};
+use super::estimates::EstimateCache;
 use super::memtable::{Memtable, find_visible};
 use super::record::{Bytes, Schema};
 use crate::error::Result;
@@ -38,6 +39,7 @@ pub struct Table {
     /// their entries and the filler none, so the index has no outdated entry, and a search need not read the rows.
     pub(super) flushed_keys: Mutex<Option<BTreeSet<InlineKey>>>,
     is_replaced: AtomicBool,
+    pub(super) estimates: EstimateCache,
 }
 
 impl Table {
@@ -54,7 +56,14 @@ impl Table {
         let unbuilt = definition.history.unbuilt.clone();
         let is_unfilled = |id| data.is_loading.load(SeqCst) || unbuilt.contains(&id);
         let flushed_keys = definition.list_index_ids().skip(1).any(is_unfilled).then(BTreeSet::new).into();
-        Self { data, unbuilt: unbuilt.into(), flushed_keys, definition, is_replaced: false.into() }
+        Self {
+            data,
+            unbuilt: unbuilt.into(),
+            flushed_keys,
+            definition,
+            is_replaced: false.into(),
+            estimates: EstimateCache::default(),
+        }
     }
 
     /// Returns the next definition of the same rows, which snapshots from `lsn` on may read.

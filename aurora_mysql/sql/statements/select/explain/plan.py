@@ -15,7 +15,7 @@ from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.bound_tree.tree import Query
 from aurora_mysql.sql.compiler.compiled_query import CompiledQuery
 from aurora_mysql.sql.compiler.queries import bind_statement, compile_statement
@@ -23,11 +23,11 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
-from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.run.row_runner import predict_duckdb_reason, try_run
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
+from aurora_mysql.sql.run.trace import Trace
 from aurora_mysql.sql.statements.select.explain.row_tree import describe_tree
 from aurora_mysql.sql.statements.select.explain.traditional import Step, StepLister
 from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tree, table_name, was_measured
@@ -35,6 +35,7 @@ from aurora_mysql.sql.statements.select.explain.tree import TreeContext, plan_tr
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
 
+_INTERRUPTIONS = (1205, 1213, 1317, 1815, 3024)
 _TEXT = ColumnType("varchar", 255, charset="utf8mb4", collation="utf8mb4_0900_ai_ci")
 _COLUMNS: list[tuple[str, ColumnType]] = [
     ("id", ColumnType("bigint", unsigned=True)),
@@ -58,7 +59,7 @@ class ExplainPlan:
     tree, and `mark_write` changes the query's steps."""
 
     services: InstanceServices
-    query: tuple[CompiledQuery, Query, AccessPlanner] | None
+    query: tuple[CompiledQuery, Query, Trace] | None
     form: str
     analyze: bool
     title: str = ""
@@ -79,6 +80,8 @@ class ExplainPlan:
         assert tx is not None and self.columns is not None
         try:
             reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
+            if self.query is not None and reason is None and not (self.analyze and self.form == "TREE"):
+                await _sample(self.query[0], self.query[2], ctx, tx, params)
             if self.form == "TREE":
                 tree = await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
                 return ResultSet(self.columns, [("\n".join(part for part in (self.title, tree) if part) + "\n",)])
@@ -97,7 +100,7 @@ class ExplainPlan:
         if self.query is not None:
             # Tools such as Percona's check the index before the searches that make the row store load the table.
             uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE)
-            steps = StepLister(self.query[2], uses_indexes=uses_indexes).list_steps(self.query[1])
+            steps = StepLister(self.query[2].planner, uses_indexes=uses_indexes).list_steps(self.query[1])
             steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
         if self.mark_write is not None:
             self.mark_write(steps)
@@ -108,29 +111,34 @@ class ExplainPlan:
     ) -> str:
         if self.query is None:
             return ""
-        (select, bound, planner), began_s = self.query, perf_counter()
+        (select, bound, trace), began_s = self.query, perf_counter()
         if not uses_duckdb and not self.analyze:
-            return describe_tree(bound, planner, params)
-        if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params)) is not None:
+            return describe_tree(bound, trace, params)
+        if not uses_duckdb and (found := await try_run(select.program, ctx, tx, params, observe=trace.observe)):
             actual = f"  (actual time={(perf_counter() - began_s) * 1000:.3f} rows={len(found.rows)} loops=1)"
-            first, separator, rest = describe_tree(bound, planner, params).partition("\n")
-            return first + actual + separator + rest
+            trace.finish()
+            first, separator, rest = describe_tree(bound, trace, params).partition("\n")
+            return f"{first}{actual} (rows read={trace.rows_read}){separator}{rest}"
         context = TreeContext(self._names(), [column.name for column in select.columns])
         return plan_tree(await self._duckdb_plan(select, ctx, tx, params), context)
 
     async def _row(self, step: Step, tx: Transaction) -> tuple[Any, ...]:
         rows: int | None = None
+        counts = self.query[2].loops.get(step.loop) if self.query and step.loop else None
         if step.access in ("const", "eq_ref", "fulltext"):
             rows = 1
+        elif counts is not None and counts.estimate is not None and not counts.is_lower_bound:
+            rows = counts.estimate
         elif step.table is not None and not step.writes_only:
-            rows = await self._estimate_rows(step, step.table, tx)
+            rows = max(await self._estimate_rows(step, step.table, tx), (counts and counts.estimate) or 0)
+        filtered = round(100 * max(counts.matches, 1) / counts.rows, 2) if counts and counts.rows else 100.0
         return (
             step.number, step.select_type, step.name, None, step.access, step.possible, step.key, step.key_length,
-            step.ref, rows, None if rows is None else 100.0, "; ".join(step.extras) or None,
+            step.ref, rows, None if rows is None else filtered, "; ".join(step.extras) or None,
         )  # fmt: skip
 
     async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
-        """Estimate the number of rows that the step's scan or index lookup returns."""
+        """Estimate the rows of a step from DuckDB's statistics, because no probe has counted them."""
         name = table.physical_name
         result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table])
         rows = int(result.rows[0][0])
@@ -163,6 +171,20 @@ class ExplainPlan:
         return {} if self.query is None else {table.storage_name: table.name for table in self.query[0].tables}
 
 
+async def _sample(
+    select: CompiledQuery, trace: Trace, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+) -> None:
+    """Run the start of a query. Its warnings and errors are not those of EXPLAIN, unless they interrupt that too."""
+    warning_count = len(ctx.warnings)
+    try:
+        await try_run(select.program, ctx, tx, params, observe=trace.observe)
+    except MySQLError as error:
+        if error.errno in _INTERRUPTIONS:
+            raise
+    del ctx.warnings[warning_count:]
+    trace.finish()
+
+
 def plan_explain(
     ast: exp.Expression, plan_ctx: PlanContext, *, form: str = "TRADITIONAL", analyze: bool = False
 ) -> Plan:
@@ -179,7 +201,7 @@ def plan_explain(
     if not isinstance(ast, exp.Query):
         raise mysql_error(1064, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
-    query = _compile(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None)
+    query = _compile(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None, analyze=analyze)
     if analyze and query[0].stored_calls:
         raise unsupported("EXPLAIN ANALYZE with stored functions")
     return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
@@ -264,11 +286,12 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
 
 
 def _compile(
-    ast: exp.Expression, plan_ctx: PlanContext, *, takes_locks: bool
-) -> tuple[CompiledQuery, Query, AccessPlanner]:
-    """Return a query with its row form, and the planner that has chosen its indexes."""
+    ast: exp.Expression, plan_ctx: PlanContext, *, takes_locks: bool, analyze: bool = False
+) -> tuple[CompiledQuery, Query, Trace]:
+    """Return a query with its row form, and the trace that will tell which plans it chooses."""
     statement = bind_statement(ast, plan_ctx, takes_locks=takes_locks)
-    return compile_statement(statement), statement.query.row_form, statement.queries.planner
+    trace = Trace(statement.queries.planner, is_complete=analyze)
+    return compile_statement(statement), statement.query.row_form, trace
 
 
 def _source_query(ast: exp.Expression) -> Any:

@@ -8,9 +8,10 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Recursion, Select, SetOperation
 from aurora_mysql.sql.parse.tokens.statement import to_literal
 from aurora_mysql.sql.plan.dependencies import resolve
-from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
+from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.plan.searches import Range
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.trace import Trace
 from aurora_mysql.sql.statements.select.explain.traditional import classify_search, find_wrapped, list_subqueries
 
 _READS = {
@@ -27,8 +28,8 @@ _SIGNS = {"add": "+", "subtract": "-", "multiply": "*", "divide": "/", "modulo":
 _MAX_EXPRESSION_CHARS = 200
 
 
-def describe_tree(query: tree.Query, planner: AccessPlanner, params: Sequence[Value]) -> str:
-    return "\n".join(_TreeWriter(planner, params).describe(query))
+def describe_tree(query: tree.Query, trace: Trace, params: Sequence[Value]) -> str:
+    return "\n".join(_TreeWriter(trace, params).describe(query))
 
 
 def _nest(title: str, lines: Iterable[str]) -> list[str]:
@@ -36,8 +37,8 @@ def _nest(title: str, lines: Iterable[str]) -> list[str]:
 
 
 class _TreeWriter:
-    def __init__(self, planner: AccessPlanner, params: Sequence[Value]) -> None:
-        self._planner, self._params = planner, params
+    def __init__(self, trace: Trace, params: Sequence[Value]) -> None:
+        self._trace, self._planner, self._params = trace, trace.planner, params
         self._merged: dict[tree.Source, Select] = {}
 
     def describe(self, query: tree.Query) -> list[str]:
@@ -97,12 +98,19 @@ class _TreeWriter:
                 if isinstance(source, DerivedSource)
                 else []
             )
-            return _nest(f"Table scan on {source.alias}", inner)
+            return _nest(f"Table scan on {source.alias}{self._format_counts(loop)}", inner)
         names = [column.name for column in search.table.columns]
         title = f"{_READS[access]} on {source.alias} using {', '.join(search.index_names)}"
         if search.is_restricted and not search.inverted:
             title += " " + " or ".join(f"({self._format_range(one, names)})" for one in search.ranges)
-        return [f"-> {title}{' (reverse)' * (search.backwards and not search.is_one_row)}"]
+        return [f"-> {title}{' (reverse)' * (search.backwards and not search.is_one_row)}{self._format_counts(loop)}"]
+
+    def _format_counts(self, loop: Loop) -> str:
+        if (counts := self._trace.loops.get(loop)) is None:
+            return " (never executed)" * (self._trace.is_complete and loop.search is not None)
+        estimate = f"  (rows{'>' * counts.is_lower_bound}={counts.estimate or 1})"
+        actual = f" (actual rows={round(counts.rows / counts.seeks, 2):.10g} loops={counts.seeks})"
+        return estimate + actual * self._trace.is_complete
 
     def _format_range(self, searched: Range, names: Sequence[str]) -> str:
         parts = []

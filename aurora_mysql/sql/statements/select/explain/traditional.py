@@ -39,6 +39,7 @@ class Step:
     first_position: int = 0
     extras: list[str] = field(default_factory=list)
     writes_only: bool = False
+    loop: Loop | None = None
 
 
 def classify_search(search: Search, plan: BlockPlan) -> str:
@@ -140,7 +141,7 @@ class StepLister:
             return
         steps, derived = [], []
         for source, loop in plan.loops.list_reads():
-            steps.append(step := Step(number, kind, source.alias, access="ALL"))
+            steps.append(step := Step(number, kind, source.alias, access="ALL", loop=loop))
             if isinstance(source, DerivedSource) and not source.alias and not source.width:
                 steps.pop()  # it carries the condition of PARTITION
             elif isinstance(source, DerivedSource):

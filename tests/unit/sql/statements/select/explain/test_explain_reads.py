@@ -23,8 +23,8 @@ LINES: dict[str, list[tuple[Any, ...]]] = {
     "SELECT * FROM c WHERE email = 'a@x'": [("c", "const", "email", "email", "const", 1)],
     "SELECT * FROM o WHERE cid = 2": [("o", "ref", "cid", "cid", "const", 2)],
     "SELECT * FROM o WHERE 2 = cid AND total > 5": [("o", "ref", "cid", "cid", "const", 2)],
-    "SELECT * FROM o WHERE id BETWEEN 2 AND 4": [("o", "range", "PRIMARY", "PRIMARY", None, 2)],
-    "SELECT * FROM o WHERE cid IN (1, 2)": [("o", "range", "cid", "cid", None, 2)],
+    "SELECT * FROM o WHERE id BETWEEN 2 AND 4": [("o", "range", "PRIMARY", "PRIMARY", None, 3)],
+    "SELECT * FROM o WHERE cid IN (1, 2)": [("o", "range", "cid", "cid", None, 4)],
     "SELECT * FROM o WHERE id NOT IN (1, 2)": [("o", "ALL", None, None, None, 6)],
     "SELECT * FROM o WHERE total = 3": [("o", "ALL", None, None, None, 6)],
     "SELECT * FROM c JOIN o ON o.cid = c.id": [

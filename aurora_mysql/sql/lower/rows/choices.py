@@ -1,0 +1,97 @@
+"""Compiles the candidate plans of a block, and describes them to `core/native/src/exec/choice.rs`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from aurora_mysql.sql.bound_tree.tree import Source, TableSource
+from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
+from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
+from aurora_mysql.sql.plan.candidates import EarlyStop
+from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
+from aurora_mysql.sql.plan.searches import Search
+
+#: The guess for a lateral derived table.
+_UNKNOWN_ROWS = 10
+
+
+class ChoiceCompiler:
+    """Compiles one choice. It follows the one-row loops, which all `candidates` share."""
+
+    def __init__(self, compiler: ExpressionCompiler, loops: LoopCompiler, candidates: Sequence[BlockPlan]) -> None:
+        self._compiler, self._code, self._loops, self._candidates = compiler, compiler.code, loops, candidates
+        first, start = candidates[0].loops, candidates[0].count_one_row_loops()
+        self.shared = Loops(first.filters, first.loops[:start])
+        self._nests = [Loops(loops=plan.loops.loops[start:]) for plan in candidates]
+        self._probes: list[Data] = []
+        #: The numbers of each table's probes, by what they search.
+        self._numbers: dict[Source, dict[object, int]] = {source: {} for source, _ in self._nests[0].list_reads()}
+        self.matches = self._code.allocate()
+
+    def emit(
+        self,
+        emit_rows: Callable[[BlockPlan, Loops, Body], None],
+        rate_stop: EarlyStop,
+        live: list[Register],
+        wanted: Register | None,
+    ) -> Buffer:
+        """Return a buffer with the `live` registers of the first `wanted` rows, which `emit_rows` produces."""
+        code, compiler, scanned = self._code, self._compiler, list[set[int]]()
+        self._loops.fill_derived_tables(self._nests[0], only_volatile=False)
+        buffer, earlier_scans = code.make_buffer(), code.scanned_tables
+        with compiler.forgetting(), code.skippable() as end:
+            described = [self._describe(nest) for nest in self._nests]
+            for one in (one for candidate in described for one in candidate["loops"]):
+                one["probes"] = list(one["probes"])
+            choice = {"probes": self._probes, "candidates": described, "wanted": wanted, "matches": self.matches}
+            code.emit("Choose", choice)
+            for plan, nest, candidate in zip(self._candidates, self._nests, described, strict=True):
+                candidate["stops_early"], code.scanned_tables = bool(rate_stop(plan)), set()
+                compiler.planner.note_plan(plan, code.place(candidate["start"]))
+                code.emit("Clear", buffer)
+                emit_rows(plan, nest, partial(self._append, buffer, live, code.make_variable(0), wanted, end))
+                code.emit("Jump", end)
+                code.place(candidate["end"])
+                scanned.append(code.scanned_tables)
+        code.emit("EndChoice")
+        code.scanned_tables = earlier_scans | scanned[0] if all(scanned) else earlier_scans
+        return buffer
+
+    def _append(self, rows: Buffer, live: list[Register], count: Register, wanted: Register | None, end: Label) -> None:
+        self._code.emit("Append", rows, list(live))
+        if wanted is not None:
+            self._code.emit("Increment", count, 1)
+            self._code.emit("JumpIf", "True", self._code.compute("Compare", ">=", count, wanted), end)
+
+    def _describe(self, nest: Loops) -> Data:
+        loops = [
+            {
+                "table": source.table.id if isinstance(source, TableSource) else None,
+                "reads": self._describe_reads(source, loop),
+                "probes": self._numbers[source].values(),  # later candidates add to this view
+                "is_optional": loop not in nest.loops,
+            }
+            for source, loop in nest.list_reads()
+        ]
+        return {"start": self._code.make_label(), "end": self._code.make_label(), "loops": loops}
+
+    def _describe_reads(self, source: Source, loop: Loop) -> Data:
+        if not isinstance(source, TableSource):
+            return [{"Buffer": self._loops.filled[source]} if source in self._loops.filled else {"Rows": _UNKNOWN_ROWS}]
+        return list(filter(None, (self._describe_search(source, one) for one in loop.searches if one.is_restricted)))
+
+    def _describe_search(self, source: TableSource, search: Search) -> Data:
+        values = tuple(value for one in search.list_restrictions() for value in one.values)
+        inputs = self._compiler.planner.dependencies.find_all(values, self._compiler.merged)
+        if not search.has_subquery and not any(owner in self._numbers for owner, _ in inputs):
+            number = self._numbers[source].setdefault((*search.index_names, *values), len(self._probes))
+            if number == len(self._probes):
+                self._probes += self._loops.compile_searches(source, [search], None)
+            return {"Probe": number}
+        if search.has_unique_keys:
+            return {"Rows": len(search.ranges)}
+        if search.inverted or not (parts := len(search.ranges[0].prefix)):
+            return {"Rows": _UNKNOWN_ROWS} if search.is_narrow else None
+        return {"Key": (search.index.number, parts)}

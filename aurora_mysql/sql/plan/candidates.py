@@ -1,0 +1,95 @@
+"""Lists the plans of a query block among which each execution chooses by cost (`core/native/src/exec/choice.rs`).
+
+Which plan is best depends on the searched values, so this module only drops the plans that can't be best for any.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from copy import copy
+from dataclasses import replace
+
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
+from aurora_mysql.sql.plan.searches import Search
+
+#: These bound the time of planning, and the size of a program.
+_MAX_CANDIDATES, _MAX_SEARCHES = 8, 6
+
+#: Returns 0 for a plan that must read all its rows, and a higher number the sooner LIMIT ends it.
+EarlyStop = Callable[[BlockPlan], int]
+
+
+def list_candidates(planner: AccessPlanner, select: Select, rate_stop: EarlyStop) -> list[BlockPlan]:
+    """Return plans that all begin with the same one-row loops. The first is the one that the rules prefer."""
+    reference = planner.plan(select)
+    start = reference.count_one_row_loops()
+    if start == len(reference.loops.loops):
+        return [reference]
+    orders = [one for one in planner.list_join_orders(select) if _count_scans(one) <= _count_scans(reference)]
+    groups = [_list_variants(plan, start, rate_stop) for plan in (reference, *orders)]
+    candidates = [group[at] for at in range(_MAX_CANDIDATES) for group in groups if at < len(group)]
+    return candidates[:_MAX_CANDIDATES]
+
+
+def add_alternatives(plan: BlockPlan) -> BlockPlan:
+    """Return the plan in which each loop takes the smallest of its searches, whatever order that gives."""
+    return replace(plan, loops=_add_alternatives(plan.loops))
+
+
+def _add_alternatives(nest: Loops) -> Loops:
+    def extend(loop: Loop) -> Loop:
+        if loop.optional is not None:
+            return replace(loop, optional=_add_alternatives(loop.optional))
+        if loop.search is None or not loop.search.others or loop.search.has_subquery:
+            return loop
+        searches = [one for one in (loop.search, *loop.search.others) if not one.has_subquery]
+        return loop.with_searches(_drop_dominated([(one, 0) for one in searches]))
+
+    return Loops(nest.filters, list(map(extend, nest.loops)))
+
+
+def _count_scans(plan: BlockPlan) -> int:
+    """Return the number of inner loops that read a whole table."""
+    inner = Loops(loops=plan.loops.loops[plan.count_one_row_loops() + 1 :])
+    return sum(loop.search is not None and not loop.search.is_restricted for _, loop in inner.list_reads())
+
+
+def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop) -> list[BlockPlan]:
+    """Return a plan for each search of the loop `start` that stops early or runs a subquery, and one for the rest."""
+    loops, first = plan.loops.loops, plan.loops.loops[start]
+    if first.search is None or not first.search.others:
+        return [add_alternatives(plan)]
+    inner = _add_alternatives(Loops(loops=loops[start + 1 :])).loops
+
+    def use(*searches: Search) -> BlockPlan:
+        own = [first.with_searches(searches), *map(copy, inner)]  # EXPLAIN tells the loops of candidates apart
+        return replace(plan, loops=Loops(plan.loops.filters, [*loops[:start], *own]))
+
+    ratings = {one: rate_stop(use(one)) for one in (first.search, *first.search.others)}
+    groups: dict[Search | None, list[Search]] = {}
+    for search in _drop_dominated(list(ratings.items())):
+        groups.setdefault(search if ratings[search] or search.has_subquery else None, []).append(search)
+    return [use(*searches) for searches in groups.values()]
+
+
+def _drop_dominated(rated: Sequence[tuple[Search, int]]) -> list[Search]:
+    """Drop each search for which another reads a subset of its rows, and stops as early. Of equals, keep the first."""
+    ranges = {search: list(_list_ranges(search)) for search, _ in rated}
+
+    def dominates(one: tuple[Search, int], other: tuple[Search, int]) -> bool:
+        if one[1] < other[1] or one[0].has_subquery > other[0].has_subquery:
+            return False
+        return all(any(narrow >= wide for wide in ranges[other[0]]) for narrow in ranges[one[0]])
+
+    kept: list[tuple[Search, int]] = []
+    for one in rated:
+        if not any(dominates(other, one) for other in kept):
+            kept = [*(other for other in kept if not dominates(one, other)), one]
+    return [search for search, _ in kept[:_MAX_SEARCHES]]
+
+
+def _list_ranges(search: Search) -> Iterator[set[int]]:
+    """Yield the id() of the restrictions of each range."""
+    inverted = [[one.terms, *one.prefix] for one in search.inverted]
+    return (set(map(id, used)) for used in inverted or [one.restrictions for one in search.ranges])

@@ -1,0 +1,55 @@
+"""Test that the chosen plans read few rows of skewed tables, and return the rows in DuckDB's order."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from aurora_mysql.sql.run import trace
+from tests.support.exhaustive import mark_seeds
+from tests.support.local_server import in_duckdb, query, run_local_server
+from tests.support.skewed_queries import SkewedTables
+
+ROWS, QUERIES, SPARE_ROWS = 2900, 200, 100
+
+
+@pytest.fixture(scope="module")
+def connection(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("plans")) as server, server.connect() as opened:
+        yield opened
+
+
+@pytest.fixture(autouse=True)
+def count_in_row_executor(monkeypatch):
+    """Keep EXPLAIN ANALYZE from leaving a long plan to DuckDB, which wouldn't count its rows."""
+    observe = trace.Trace.observe
+
+    def observe_without_limit(self, execution):
+        observe(self, execution)
+        execution.set_work_limit(None)
+
+    monkeypatch.setattr(trace.Trace, "observe", observe_without_limit)
+
+
+def count_rows_read(connection, sql):
+    ((tree,),) = query(connection, f"EXPLAIN ANALYZE {sql}")
+    found = re.search(r"rows read=(\d+)", tree)
+    assert found, sql
+    return int(found[1])
+
+
+@pytest.mark.parametrize("seed", mark_seeds(range(10), default=(0, 1)))
+def test_chosen_plan_reads_about_as_few_rows_as_the_best_hinted_one(connection, seed):
+    tables, worse = SkewedTables(seed, ROWS), []
+    for sql in tables.list_statements():
+        query(connection, sql)
+    for _ in range(QUERIES):
+        made = tables.make_query()
+        sql = made.write()
+        assert query(connection, sql) == query(connection, in_duckdb(sql)), sql
+        if (chosen := count_rows_read(connection, sql)) > SPARE_ROWS:
+            best, hinted = min((count_rows_read(connection, one), one) for one in tables.list_hinted(made))
+            if chosen > 3 * best + SPARE_ROWS:
+                worse.append(f"{chosen} rows against {best}: {hinted}")
+    assert len(worse) <= QUERIES // 100, "\n".join(worse)
