@@ -53,7 +53,6 @@ def bind_statement(
     *,
     names: ResolvedNames | None = None,
     state: StatefulStatement | None = None,
-    takes_locks: bool = False,
     runs_calls_first: bool = False,
 ) -> BoundStatement:
     """Bind a query. `names` receives the results of name resolution.
@@ -66,7 +65,6 @@ def bind_statement(
     queries = StatementBinder(ast, plan_ctx)
     queries.top, queries.binder.state = unwrap(ast), state
     queries.context.found_names, queries.context.runs_calls_first = names, runs_calls_first
-    queries.planner.uses_inverted_indexes = not takes_locks
     query = queries.query(ast, None)
     plan_ctx.spelling = plan_ctx.spelling or queries.column_names.make_spelling()
     if plan_ctx.bound_queries is not None:

@@ -173,13 +173,11 @@ class AccessPlanner:
     """Plans the blocks of one statement, each of them once.
 
     Attributes:
-        uses_inverted_indexes: the statement takes no locks. Only an ordinary index has gaps that can be locked.
         compiled: if EXPLAIN has set it, collects what the row lowering compiles.
     """
 
     def __init__(self, dependencies: Dependencies | None = None) -> None:
         self.dependencies = dependencies or Dependencies()
-        self.uses_inverted_indexes = False
         self.compiled: CompiledPlans | None = None
         self._plans: dict[object, BlockPlan] = {}
         self._flattened: dict[object, tuple[Flattener, Nest]] = {}
@@ -262,7 +260,6 @@ class _LoopOrderer:
     def __init__(self, planner: AccessPlanner, flattener: Flattener, select: Select) -> None:
         order, wanted_order = _find_wanted_order(select, flattener.merged)
         self._dependencies, self._merged, self._follows = planner.dependencies, flattener.merged, flattener.follows
-        self._finds_terms = planner.uses_inverted_indexes
         self._order = [(find_column(term.value, self._merged), term.descends) for term in order]
         self._wanted_order = wanted_order
         self._owners: dict[Expr | Query, frozenset[object]] = {}
@@ -331,9 +328,7 @@ class _LoopOrderer:
             return (0,), None
         if not isinstance(member, TableSource):
             return (5 if isinstance(member, CurrentRow) else 2,), None
-        finder = RestrictionFinder(
-            member, self._merged, lambda node: self._is_known(node, pending), finds_terms=self._finds_terms
-        )
+        finder = RestrictionFinder(member, self._merged, lambda node: self._is_known(node, pending))
         own = [one for one in untested if member in self._find_owners(one)]
         count = sum(self._find_owners(one).isdisjoint(pending - {member}) for one in own)
         columns = []
@@ -358,9 +353,7 @@ class _LoopOrderer:
         ), search
 
     def _can_search_last(self, table: TableSource, conditions: Sequence[Expr]) -> bool:
-        finder = RestrictionFinder(
-            table, self._merged, lambda node: self._is_known(node, (table,)), finds_terms=self._finds_terms
-        )
+        finder = RestrictionFinder(table, self._merged, lambda node: self._is_known(node, (table,)))
         search = choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder())
         return search.is_narrow
 

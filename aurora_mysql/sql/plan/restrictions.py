@@ -102,10 +102,8 @@ def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:
 class RestrictionFinder:
     """Analyses conditions for one table. `is_known` says whether a value can be computed before the table is read."""
 
-    def __init__(
-        self, source: TableSource, merged: Merged, is_known: Callable[[Expr | Query], bool], *, finds_terms: bool
-    ) -> None:
-        self._source, self._merged, self._is_known, self._finds_terms = source, merged, is_known, finds_terms
+    def __init__(self, source: TableSource, merged: Merged, is_known: Callable[[Expr | Query], bool]) -> None:
+        self._source, self._merged, self._is_known = source, merged, is_known
 
     def list_alternatives(self, conditions: Sequence[Expr]) -> tuple[Alternative, list[Alternative]]:
         """Return the restrictions of every row, and alternatives of which one holds too, if OR offers any."""
@@ -156,7 +154,7 @@ class RestrictionFinder:
         expr = resolve(expr, self._merged)
         if isinstance(expr, tree.Cast) and expr.opcode == _TRUTH:
             expr = resolve(expr.operands[0], self._merged)
-        for lookup in expr.lookups if isinstance(expr, tree.Indexable) and self._finds_terms else ():
+        for lookup in expr.lookups if isinstance(expr, tree.Indexable) else ():
             column, values = resolve(lookup.column, self._merged), (lookup.value, *guard)
             if isinstance(column, ColumnRef) and column.source is self._source and all(map(self._is_known, values)):
                 yield Restriction(_NO_COLUMN, "terms", values, lookup=lookup)

@@ -255,23 +255,38 @@ pub struct OrderedColumn {
 }
 
 /// The leading columns of an index. Its keys are in MySQL's order, and like those of the row store.
-pub struct OrderedIndex(pub Vec<OrderedColumn>);
+pub struct OrderedIndex {
+    pub columns: Vec<OrderedColumn>,
+    /// In place of `columns`, the number of an inverted index, and the function that returns a row's sorted keys in it.
+    pub inverted: Option<(u8, Box<SplitRow>)>,
+}
+
+pub type SplitRow = dyn Fn(&[u8]) -> Vec<Vec<u8>> + Send + Sync;
 
 impl OrderedIndex {
     /// Returns bytes that tell this index from the table's others.
     pub fn compute_name(&self) -> Vec<u8> {
-        self.0.iter().flat_map(|column| (column.position as u16).to_le_bytes()).collect()
+        let positions = self.columns.iter().flat_map(|column| (column.position as u16).to_le_bytes());
+        positions.chain(self.inverted.as_ref().map(|(number, _)| *number)).collect()
+    }
+
+    /// Returns the keys of an encoded row, except those that the row which it replaces had too.
+    pub fn list_new_keys(&self, row: &[u8], before: Option<&[u8]>) -> Vec<Vec<u8>> {
+        let list = |row| self.inverted.as_ref().map_or_else(|| vec![self.encode_row(row)], |(_, split)| split(row));
+        let (mut keys, old_keys) = (list(row), before.map(list).unwrap_or_default());
+        keys.retain(|key| old_keys.binary_search(key).is_err());
+        keys
     }
 
     /// Returns the key of an encoded row.
     pub fn encode_row(&self, row: &[u8]) -> Vec<u8> {
-        self.encode_values(self.0.iter().map(|column| Values(row).nth(column.position).unwrap_or(Value::Null)))
+        self.encode_values(self.columns.iter().map(|column| Values(row).nth(column.position).unwrap_or(Value::Null)))
     }
 
     /// Returns the key of values of the first columns.
     pub fn encode_values<'a>(&self, values: impl Iterator<Item = Value<'a>>) -> Vec<u8> {
         let mut key = Vec::with_capacity(32);
-        for (column, value) in self.0.iter().zip(values) {
+        for (column, value) in self.columns.iter().zip(values) {
             if let (Value::Text(text), Some(collation)) = (value, &column.collation) {
                 let mut sort_key = Vec::with_capacity(text.len());
                 collation.append_sort_key(&mut sort_key, text);

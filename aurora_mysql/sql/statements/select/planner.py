@@ -94,7 +94,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     skipping = False
     if clause is not None and clause.skip_locked and isinstance(ast, exp.Select):
         # The row executor runs the query as it is written. For DuckDB, it is rewritten to leave out the skipped rows.
-        written = bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx, takes_locks=True)
+        written = bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx)
         if rules is not None and state is None:
             locks = compile_statement(written, for_rows=not count_all, locks=rules).locks
         skipping, rules, limits_locks = True, None, not reads_all_rows(ast)
@@ -103,9 +103,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     offset_limit = take_offset_and_limit(ast) if count_all or skipping else None
     if state is not None:
         state.hidden_items = hidden
-    statement = bind_statement(
-        ast, plan_ctx, state=state, takes_locks=rules is not None, runs_calls_first=rules is None and state is None
-    )
+    statement = bind_statement(ast, plan_ctx, state=state, runs_calls_first=rules is None and state is None)
     if clause is not None and not skipping and isinstance(ast, exp.Select):
         locked = find_rows_to_lock(ast, statement, clause)
     # A retry of an optimistic query would repeat the work that precedes it, such as locking.

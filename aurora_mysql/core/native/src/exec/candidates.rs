@@ -72,7 +72,7 @@ impl<'a> Execution<'a, '_> {
     pub fn open_inverted(&mut self, search: &'a Search) -> Attempt<CandidateCursor<'a>> {
         let mut probes = Vec::new();
         for scan in &search.inverted {
-            probes.extend(self.list_probes(scan)?);
+            probes.extend(self.list_probes(scan, false)?);
         }
         let mut cursor = self.open_candidates(search.inverted.iter().map(|scan| &scan.index), probes)?;
         cursor.backwards = search.backwards;
@@ -105,11 +105,12 @@ impl<'a> Execution<'a, '_> {
         })
     }
 
-    pub fn list_probes(&mut self, scan: &'a InvertedScan) -> Attempt<Vec<Probe<'a>>> {
+    /// Returns the ranges of a scan. For gap locks, it `includes_empty` ones, which a new row could enter.
+    pub fn list_probes(&mut self, scan: &'a InvertedScan, includes_empty: bool) -> Attempt<Vec<Probe<'a>>> {
         require(scan.guard.is_none_or(|at| self.state.registers[at] == Value::Int(1)), Declined::Value)?;
         match (scan.terms, self.state.registers[scan.value]) {
             (_, Value::Null) => Ok(Vec::new()),
-            (Terms::Words, search) => self.list_word_probes(search),
+            (Terms::Words, search) => self.list_word_probes(search, includes_empty),
             (Terms::AnyElement, Value::Text(array)) => self.list_element_probes(scan, elements::list(array)),
             (Terms::AllElements, Value::Text(array)) => {
                 let mut options = Vec::new();
@@ -122,8 +123,11 @@ impl<'a> Execution<'a, '_> {
                 Ok(options.into_iter().min_by_key(|option| option.0).ok_or(Declined::Value)?.1)
             }
             (Terms::Region { srid, is_geographic }, Value::Bytes(stored)) if read_srid(stored) == Some(srid) => {
-                let (mut levels, mut probes) = (self.list_levels(&scan.index, 1..=1)?, Vec::new());
-                levels.extend(self.list_levels(&scan.index, 2..=*cells::LEVELS.end())?);
+                let (mut levels, mut probes) = (cells::LEVELS.collect::<Vec<_>>(), Vec::new());
+                if !includes_empty {
+                    levels = self.list_levels(&scan.index, 1..=1)?;
+                    levels.extend(self.list_levels(&scan.index, 2..=*cells::LEVELS.end())?);
+                }
                 for region in cells::list_boxes(stored, is_geographic).ok_or(Declined::Value)? {
                     let make = |range| Probe { index: &scan.index, range, is_ordered: false, region: Some(region) };
                     probes.extend(levels.iter().flat_map(|&level| region.list_ranges(level)).map(make));

@@ -54,7 +54,7 @@ impl<'a> Execution<'a, '_> {
     fn count_search(&mut self, search: &'a Search, limit: usize) -> Attempt<usize> {
         let mut count = 0;
         for scan in &search.inverted {
-            for probe in self.list_probes(scan)? {
+            for probe in self.list_probes(scan, false)? {
                 count += if count < limit { self.count_entries(&probe, limit - count)? } else { 0 };
             }
         }
@@ -83,7 +83,7 @@ impl<'a> Execution<'a, '_> {
             self.state.searches.last[at] = best;
             best
         } else if takes_locks {
-            self.compare_supplied(searches.len())
+            self.compare_supplied(searches)
         } else {
             0
         };
@@ -118,16 +118,15 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Returns the next search whose rows Python must supply, or the smallest, for a table that the row store lacks.
-    fn compare_supplied(&mut self, search_count: usize) -> usize {
+    fn compare_supplied(&mut self, searches: &[Search]) -> usize {
         let SearchChoices { supplied_counts: counts, supplied_best: best, .. } = &mut self.state.searches;
-        if let Some(supplied) = self.state.supplied.as_ref().filter(|_| best.is_none()) {
-            counts.push(if supplied.is_partial { UNUSABLE } else { supplied.rows.len() });
-            let last = counts.len() - 1;
-            if counts[last] <= 1 || counts.len() == search_count {
+        if best.is_none() {
+            let (supplied, last) = (self.state.supplied.take(), counts.len());
+            counts.extend(supplied.as_ref().map(|it| if it.is_partial { UNUSABLE - 1 } else { it.rows.len() }));
+            counts.extend(searches[counts.len()..].iter().take_while(|it| !it.inverted.is_empty()).map(|_| UNUSABLE));
+            if counts.len() == searches.len() || counts.iter().any(|&count| count <= 1) {
                 *best = (0..counts.len()).min_by_key(|&number| counts[number]);
-            }
-            if *best != Some(last) {
-                self.state.supplied = None;
+                self.state.supplied = supplied.filter(|_| *best == Some(last));
             }
         }
         best.unwrap_or(counts.len())

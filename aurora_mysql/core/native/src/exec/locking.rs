@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use super::Row;
 use super::access::StoredRow;
+use super::candidates::{CandidateCursor, Probe, Step};
 use super::machine::{Cursor, Execution};
 use super::plan::{CursorId, IndexScan, KeyPart, Locking, OnConflict, Search};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::ids::TableId;
+use crate::inverted::ANY_TERM;
 use crate::key::{self, AFTER_PREFIX, OrderedIndex};
 use crate::locks::gaps;
 use crate::locks::mode::Mode;
@@ -40,6 +42,8 @@ enum Source<'a> {
     Supplied(Vec<(Vec<u8>, StoredRow<'a>)>, bool),
     /// The page has all rows, and the cursor has passed their ranges.
     Collected,
+    /// The rows of inverted indexes, whose gaps the cursor has already locked.
+    Candidates(CandidateCursor<'a>),
 }
 
 pub struct LockingCursor<'a> {
@@ -128,6 +132,11 @@ impl<'a> Execution<'a, '_> {
             gap_index: None,
         };
         let (number, supplied) = (self.state.find_table(table)?, self.state.supplied.take());
+        if !is_skipped && !search.inverted.is_empty() {
+            let mut cursor = open(&search.scans[0], Source::Candidates(self.open_inverted(search)?), Vec::new());
+            self.lock_terms(&mut cursor)?;
+            return Ok(Some(cursor));
+        }
         if !is_skipped && supplied.is_none() && self.state.snapshots[number].is_none() {
             return Ok(None);
         }
@@ -163,6 +172,12 @@ impl<'a> Execution<'a, '_> {
                 if matches!(cursor.source, Source::Collected) || self.pass_row(cursor, row)? {
                     cursor.current = Some(row);
                     return Ok(Some(row));
+                }
+            } else if let Source::Candidates(candidates) = &mut cursor.source {
+                match self.next_candidate(candidates)? {
+                    Step::Done(None) => return Ok(None),
+                    Step::Done(Some(row)) => cursor.page = self.state.arena.alloc_slice_copy(&[row]),
+                    Step::Unfinished => {}
                 }
             } else if cursor.is_last_page {
                 self.pass_end(cursor)?;
@@ -210,7 +225,7 @@ impl<'a> Execution<'a, '_> {
                 cursor.is_last_page = rows.len() < limit;
                 rows
             }
-            Source::Collected => &[],
+            Source::Collected | Source::Candidates(_) => &[],
         };
         cursor.is_last_page |= matches!(range, KeyRange::Point(_));
         cursor.page_rows = (limit * PAGE_GROWTH).min(MAX_PAGE_ROWS);
@@ -271,6 +286,29 @@ impl<'a> Execution<'a, '_> {
         for gap in ranges.into_iter().map(to_gap) {
             self.wait_for_incoming(cursor, &gap)?;
             self.lock_gap(cursor, gap)?;
+        }
+        Ok(())
+    }
+
+    /// Locks the gaps of all terms that a search of inverted indexes reads.
+    fn lock_terms(&mut self, cursor: &mut LockingCursor<'a>) -> Attempt<()> {
+        if cursor.mode.is_none() {
+            return Ok(());
+        }
+        for scan in &cursor.search.inverted {
+            let (table, number) = (self.get_snapshot(&scan.index)?.table, scan.index.number);
+            let split = move |row: &[u8]| match table.schema().compute_keys(number, row) {
+                Ok(keys) => keys.iter().map(<[u8]>::to_vec).collect(),
+                Err(_) => vec![ANY_TERM.to_vec()], // Every search locks this term.
+            };
+            let index = OrderedIndex { columns: Vec::new(), inverted: Some((number as u8, Box::new(split))) };
+            cursor.gap_index = Some(Arc::new(index));
+            let unsplit = Probe::of_prefix(&scan.index, ANY_TERM.to_vec(), false);
+            for probe in self.list_probes(scan, true)?.into_iter().chain([unsplit]) {
+                self.state.charge(LOCK_WORK)?;
+                self.wait_for_incoming(cursor, &probe.range)?;
+                self.lock_gap(cursor, probe.range)?;
+            }
         }
         Ok(())
     }

@@ -72,7 +72,7 @@ impl Program {
             position: part.position,
             collation: part.collation.map(|at| self.collations[at].clone()),
         };
-        OrderedIndex(parts.iter().map(describe).collect())
+        OrderedIndex { columns: parts.iter().map(describe).collect(), inverted: None }
     }
 
     /// Returns true if an execution would probably be in vain, and counts it as skipped.

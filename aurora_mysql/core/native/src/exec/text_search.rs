@@ -143,14 +143,14 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Returns the entries of which every row that matches a search has one.
-    pub fn list_word_probes(&mut self, number: Value) -> Attempt<Vec<Probe<'a>>> {
+    pub fn list_word_probes(&mut self, number: Value, includes_empty: bool) -> Attempt<Vec<Probe<'a>>> {
         let search = &self.state.text_searches[self.find_search(number)?];
         let mut ids = search.query.choose_terms(&search.query.items, &search.statistics.counts);
         ids.sort_unstable();
         ids.dedup();
         Ok(ids
             .into_iter()
-            .filter(|&id| search.statistics.counts[id] > 0)
+            .filter(|&id| includes_empty || search.statistics.counts[id] > 0)
             .filter_map(|id| search.make_probe(id))
             .collect())
     }

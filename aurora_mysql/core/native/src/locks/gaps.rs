@@ -68,24 +68,19 @@ impl GapLocks {
 #[derive(Clone)]
 pub struct Insertion {
     pub table: TableId,
-    keys: Vec<(Vec<u8>, Vec<u8>)>,
+    keys: Vec<(Vec<u8>, Vec<Vec<u8>>)>,
 }
 
 impl Insertion {
     /// Describes the encoded `row`, which replaces `before`. `indexes` are those of `list_gap_indexes`.
     pub fn new(table: TableId, indexes: &[Arc<OrderedIndex>], row: &[u8], before: Option<&[u8]>) -> Self {
-        let keys = indexes.iter().filter_map(|index| Some((index.compute_name(), find_new_entry(index, row, before)?)));
+        let keys = indexes.iter().map(|index| (index.compute_name(), index.list_new_keys(row, before)));
         Self { table, keys: keys.collect() }
     }
 
     fn enters(&self, gaps: &IndexGaps) -> bool {
-        self.keys.iter().any(|(name, key)| *name == gaps.name && gaps.ranges.contains(key))
+        self.keys.iter().any(|(name, keys)| *name == gaps.name && keys.iter().any(|key| gaps.ranges.contains(key)))
     }
-}
-
-/// Returns the key of an encoded row in an index, unless the row that it replaces had the same.
-pub fn find_new_entry(index: &OrderedIndex, row: &[u8], before: Option<&[u8]>) -> Option<Vec<u8>> {
-    Some(index.encode_row(row)).filter(|key| before.is_none_or(|before| index.encode_row(before) != *key))
 }
 
 impl LockManager {

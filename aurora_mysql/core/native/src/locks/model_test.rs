@@ -41,7 +41,7 @@ impl World {
             locks: LockManager { ignores_row_deadlocks: seed.is_multiple_of(10), ..LockManager::default() },
             model: Model { sessions: std::array::from_fn(get_home_session), ..Model::default() },
             names: std::array::from_fn(|key| Name::of_key(TableId(0), None, [Value::Int(key as i128)])),
-            indexes: [0, 1].map(|position| Arc::new(OrderedIndex(vec![column(position)]))),
+            indexes: [0, 1].map(|position| Arc::new(OrderedIndex { columns: vec![column(position)], inverted: None })),
             marks: Default::default(),
         }
     }

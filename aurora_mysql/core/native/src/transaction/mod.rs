@@ -23,7 +23,7 @@ use crate::context::{Attempt, Declined, require};
 use crate::ids::{Lsn, TableId};
 use crate::key::OrderedIndex;
 use crate::locks::Owner;
-use crate::locks::gaps::{KeyRange, find_new_entry};
+use crate::locks::gaps::KeyRange;
 use context::StatementLog;
 use shared::{Shared, State, View};
 use size_limit::Size;
@@ -198,13 +198,17 @@ impl Transaction {
         require(writes.count_batch_rows() == 0, Declined::BulkRows)?;
         let name = [b"gaps ", &index.compute_name()[..]].concat();
         let keys: Vec<_> = (writes.list_unindexed(&name, SLICE).into_iter())
-            .map(|(slot, one)| (slot, one.after().and_then(|row| find_new_entry(index, row, one.before.as_deref()))))
+            .map(|(slot, one)| {
+                (slot, one.after().map_or(Vec::new(), |row| index.list_new_keys(row, one.before.as_deref())))
+            })
             .collect();
         let is_complete = keys.len() < SLICE;
         writes.add_to_index(&name, keys);
         require(is_complete, Declined::BulkRows)?;
-        // A row that was in the range before is found and locked like any committed row.
-        let is_new = |before: Option<&[u8]>| before.is_none_or(|row| !range.contains(&index.encode_row(row)));
+        // A row that was in the range before is found and locked like any committed row. A spatial search may skip it.
+        let is_new = |before: Option<&[u8]>| {
+            before.is_none_or(|row| index.inverted.is_some() || !range.contains(&index.encode_row(row)))
+        };
         let mut found = writes.search(Some(&name), &range.start, &range.end);
         Ok(found.find(|(_, change)| is_new(change.before.as_deref())).map(|(key, change)| accept(key, &change.row)))
     }

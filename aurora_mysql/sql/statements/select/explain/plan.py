@@ -201,7 +201,7 @@ def plan_explain(
     if not isinstance(ast, exp.Query):
         raise mysql_error(1064, "EXPLAIN", 1)
     ast = ast.transform(_without_assignment)
-    query = _compile(ast, plan_ctx, takes_locks=ast.find(exp.Lock) is not None, analyze=analyze)
+    query = _compile(ast, plan_ctx, analyze=analyze)
     if analyze and query[0].stored_calls:
         raise unsupported("EXPLAIN ANALYZE with stored functions")
     return ExplainPlan(plan_ctx.services, query, "TREE" if analyze and form == "TRADITIONAL" else form, analyze)
@@ -281,15 +281,15 @@ def plan_explain_write(ast: exp.Expression, statement_type: str, plan_ctx: PlanC
             steps[0].name, steps[0].access, steps[0].extras = None, None, ["Deleting all rows"]
 
     title = f"-> {statement_type.capitalize()}{' into' if is_insert else ''} {name}"
-    query = None if read is None else _compile(read, plan_ctx, takes_locks=True)
+    query = None if read is None else _compile(read, plan_ctx)
     return ExplainPlan(plan_ctx.services, query, form, False, title, mark_write)
 
 
 def _compile(
-    ast: exp.Expression, plan_ctx: PlanContext, *, takes_locks: bool, analyze: bool = False
+    ast: exp.Expression, plan_ctx: PlanContext, *, analyze: bool = False
 ) -> tuple[CompiledQuery, Query, Trace]:
     """Return a query with its row form, and the trace that will tell which plans it chooses."""
-    statement = bind_statement(ast, plan_ctx, takes_locks=takes_locks)
+    statement = bind_statement(ast, plan_ctx)
     trace = Trace(statement.queries.planner, is_complete=analyze)
     return compile_statement(statement), statement.query.row_form, trace
 
