@@ -173,7 +173,8 @@ class SkewedShop:
         return number, queue, state, rng.randrange(3), self._find_time("jobs", number)
 
     def _make_post(self, number: int, rng: random.Random) -> _Row:
-        kind, status = _choose(rng, 0.9, "post", "page", "attachment"), _choose(rng, 0.95, "publish", "draft", "private")
+        kind = _choose(rng, 0.9, "post", "page", "attachment")
+        status = _choose(rng, 0.95, "publish", "draft", "private")
         author, created_at = rng.randint(1, self._authors), self._find_time("posts", number)
         return number, author, kind, status, f"post-{number}", created_at, _make_text(rng, 40)
 
