@@ -29,6 +29,7 @@ from aurora_mysql.catalog.column_conversion import mysql_convert
 from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore import filesystem
+from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
@@ -129,6 +130,7 @@ class ColumnStore:
         self._pool_lock = threading.Lock()
         #: Borrow time of each cursor by its `id`, oldest first.
         self._borrowed: dict[int, float] = {}
+        self._slots: dict[int, ArrowSlots] = {}
 
     @property
     def root(self) -> duckdb.DuckDBPyConnection:
@@ -223,6 +225,7 @@ class ColumnStore:
             cursor = self._root.cursor() if is_new else self._pool.pop()
             self._borrowed[id(cursor)] = time.monotonic()
         if is_new:
+            self._slots[id(cursor)] = ArrowSlots(cursor)
             try:
                 cursor.execute("USE vol")
             except duckdb.Error:
@@ -230,12 +233,17 @@ class ColumnStore:
                 raise
         return cursor
 
+    def get_slots(self, cursor: duckdb.DuckDBPyConnection) -> ArrowSlots:
+        """Return the slots of a borrowed cursor."""
+        return self._slots[id(cursor)]
+
     def release(self, cursor: duckdb.DuckDBPyConnection, *, reusable: bool = True) -> None:
         """Return a cursor to the pool, or close it if it is not `reusable`."""
         pooled = reusable and len(self._pool) < 64
         if pooled:
             cursor.abort()  # An unfinished result would fail the next borrower's query.
         else:
+            del self._slots[id(cursor)]
             cursor.close()
         with self._pool_lock:
             if pooled:

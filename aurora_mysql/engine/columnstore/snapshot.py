@@ -13,19 +13,23 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 import duckdb
+import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type, quote, view_query
 from aurora_mysql.catalog.model import Catalog, Table
+from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
-from aurora_mysql.engine.rows.temporary_tables import FIRST_ID, TemporaryRows
+from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.redo.record import Commit, Row
 
 _APPLIED = "SELECT lsn FROM vol.main.aurora_applied"
 _COPIED_BATCH_ROWS = 16_384
+#: Comparing each row with up to this many integer keys is faster than a join, and DuckDB skips it for most row groups.
+_MAX_COMPARED_KEYS = 8
 
 
 @dataclass(slots=True)
@@ -44,7 +48,7 @@ def describe(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str]]:
 
 
 def install_overlay(
-    cursor: duckdb.DuckDBPyConnection,
+    slots: ArrowSlots,
     table: Table,
     layout: ArrowLayout,
     images: dict[Key, Row | None],
@@ -52,7 +56,7 @@ def install_overlay(
     source: str = "",
 ) -> None:
     """Overlay `images` (None if deleted) on the table, on temporary rows `base` or on the relation `source`, in the
-    cursor's open transaction."""
+    open transaction of the slots' cursor."""
     name = table.physical_name
     # Translated queries rely on the collations of the physical columns, and Arrow has none.
     collations = {column.name: duckdb_collation(column.type) for column in table.columns}
@@ -63,26 +67,20 @@ def install_overlay(
     )
     source = source or f"vol.main.{name}"
     if base is not None:
-        cursor.register(f"aurora_ob_{table.id}", base.arrow())
-        source = f"(SELECT {selected} FROM aurora_ob_{table.id})"
-    cursor.register(f"aurora_ok_{table.id}", layout.keys(list(images)))
-    cursor.register(f"aurora_or_{table.id}", layout.rows([r for r in images.values() if r is not None]))
-    match = " AND ".join(f"b.{quote(n)} = k.k{i}" for i, n in enumerate(layout.key_names))
-    columns = ", ".join(f"b.{quote(n)}" for n in names)
-    cursor.execute(
-        f"CREATE OR REPLACE TEMP VIEW {name} AS "
-        f"SELECT {columns} FROM {source} b ANTI JOIN aurora_ok_{table.id} k ON ({match}) "
-        f"UNION ALL SELECT {selected} FROM aurora_or_{table.id}"
-    )
-
-
-def remove_overlay(cursor: duckdb.DuckDBPyConnection, table_ids: Iterable[int]) -> None:
-    """Unregister the Arrow tables of overlays, after the DuckDB transaction was rolled back."""
-    for table_id in table_ids:
-        cursor.unregister(f"aurora_ok_{table_id}")
-        cursor.unregister(f"aurora_or_{table_id}")
-        if table_id >= FIRST_ID:
-            cursor.unregister(f"aurora_ob_{table_id}")
+        source = f"(SELECT {selected} FROM {slots.put(f'aurora_base_{table.id}', base.arrow())})"
+    query = f"SELECT {', '.join(f'b.{quote(n)}' for n in names)} FROM {source} b"
+    keys = [f"b.{quote(n)}" for n in layout.key_names]
+    compares = 0 < len(images) <= _MAX_COMPARED_KEYS and len(keys) == 1 and pa.types.is_integer(layout.key_types[0])
+    if compares:
+        query += " WHERE " + " AND ".join(f"{keys[0]} <> {key}" for key in layout.keys(list(images))[0].to_pylist())
+    elif images:
+        match = " AND ".join(f"{key} = k.k{number}" for number, key in enumerate(keys))
+        query += f" ANTI JOIN {slots.put(f'aurora_keys_{table.id}', layout.keys(list(images)))} k ON ({match})"
+    if rows := [row for row in images.values() if row is not None]:
+        query += f" UNION ALL SELECT {selected} FROM {slots.put(f'aurora_rows_{table.id}', layout.rows(rows))}"
+    # Each query binds the view anyway. SQL with keys in it is not worth caching.
+    sql = f"CREATE OR REPLACE TEMP VIEW {name} WITH (DEFER_BINDING) AS {query}"
+    slots.cursor.execute(sql if compares else parse_cached(slots.cursor, sql))
 
 
 class AddedValue(NamedTuple):
@@ -196,11 +194,11 @@ def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit], catal
     return Snapshot(lsn, base_lsn, cursor, [c for c in pending if base_lsn < c.lsn <= lsn], catalog)
 
 
-def reopen_snapshot(snapshot: Snapshot) -> None:
+def reopen_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:
     """Restart the DuckDB transaction of a broken snapshot, without overlays. Call on a worker thread."""
     cursor = snapshot.cursor
     cursor.execute(parse_cached(cursor, "ROLLBACK"))
-    remove_overlay(cursor, list(snapshot.overlays))
+    store.get_slots(cursor).clear()
     snapshot.overlays.clear()
     snapshot.sources.clear()
     cursor.execute(parse_cached(cursor, "BEGIN"))
@@ -225,14 +223,14 @@ def restore_table(snapshot: Snapshot, reserve: Snapshot, table: Table) -> None:
 
 
 def end_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:
-    end_cursor(store, snapshot.cursor, list(snapshot.overlays))
+    end_cursor(store, snapshot.cursor)
 
 
-def end_cursor(store: ColumnStore, cursor: duckdb.DuckDBPyConnection, overlaid: Sequence[int]) -> None:
+def end_cursor(store: ColumnStore, cursor: duckdb.DuckDBPyConnection) -> None:
     """Roll back a cursor's transaction, and return the cursor to the pool. Call on a worker thread."""
     try:
         cursor.execute(parse_cached(cursor, "ROLLBACK"))
-        remove_overlay(cursor, overlaid)
+        store.get_slots(cursor).clear()
     except duckdb.Error:
         # The cursor is in an unknown state (interrupted, or the database closed), so it isn't used again.
         store.release(cursor, reusable=False)

@@ -413,7 +413,7 @@ async def _reading_tables(
     finally:
         end: Callable[[], object] = partial(engine.column_store.release, cursor)
         if own:
-            end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor, [t.id for t, _ in own])
+            end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor)
         engine.abandoned_queries.run_when_idle(cursor, end)
 
 
@@ -425,14 +425,14 @@ async def _borrow_with_overlay(
     if not own:
         return engine.column_store.borrow()
     overlays = [(table, engine.layout_of(table), images, _find_base(tx, table)) for table, images in own]
-    end = partial(end_cursor, engine.column_store, overlaid=[table.id for table, _ in own])
+    end = partial(end_cursor, engine.column_store)
 
     def prepare() -> duckdb.DuckDBPyConnection:
         cursor = engine.column_store.borrow()
         try:
             cursor.execute(parse_cached(cursor, "BEGIN"))
             for table, layout, images, base in overlays:
-                install_overlay(cursor, table, layout, images, base)
+                install_overlay(engine.column_store.get_slots(cursor), table, layout, images, base)
         except BaseException:
             end(cursor)
             raise
@@ -460,11 +460,12 @@ async def _refresh_overlays(tx: Transaction, snapshot: Snapshot, tables: Sequenc
         if images or overlay is not None or base is not None or table.id in snapshot.sources:
             stale.append((table, engine.layout_of(table), images, base, version))
     if stale:
+        slots = engine.column_store.get_slots(snapshot.cursor)
 
         def install(cursor: duckdb.DuckDBPyConnection) -> None:
             for table, layout, images, base, version in stale:
                 snapshot.overlays[table.id] = Overlay(None)
-                install_overlay(cursor, table, layout, images, base, snapshot.get_source(table))
+                install_overlay(slots, table, layout, images, base, snapshot.get_source(table))
                 snapshot.overlays[table.id] = Overlay(version)
 
         await call_duckdb(tx, snapshot.cursor, install)

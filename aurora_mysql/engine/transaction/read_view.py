@@ -108,7 +108,8 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table]) -> Snapsh
     # If DuckDB is ahead of the view, a table may have changed under its earlier id. It is then copied from the reserve,
     # which needs a DuckDB transaction that knows its definition.
     if snapshot.broken or (snapshot.newer_tables and any(_lacks_definition(tx, snapshot, one) for one in tables)):
-        await asyncio.get_running_loop().run_in_executor(engine.executor, reopen_snapshot, snapshot)
+        loop = asyncio.get_running_loop()
+        await loop.run_in_executor(engine.executor, reopen_snapshot, engine.column_store, snapshot)
         snapshot.newer_tables = engine.tables_changed_between(snapshot.lsn, snapshot.base_lsn)
     for table in tables:
         if table.id not in snapshot.newer_tables:

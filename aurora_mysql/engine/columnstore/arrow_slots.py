@@ -1,0 +1,63 @@
+"""Makes Arrow tables readable in a cursor's transaction, without registering each of them.
+
+Registering a table takes as long as a small query. A pooled cursor therefore keeps some registered *slots*, whose
+contents change from one transaction to the next.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import duckdb
+import pyarrow as pa
+
+_MAX_SLOTS = 16
+#: DuckDB's planner doesn't know the size of a slot, and must know that of a larger table.
+_MAX_SLOT_ROWS = 2048
+_EMPTY = pa.table({"unused": pa.array([], pa.int64())})
+
+
+class _Slot:
+    """Exports its current table through Arrow's PyCapsule interface. DuckDB reads the schema for each query."""
+
+    def __init__(self, number: int) -> None:
+        self.name, self.table = f"aurora_slot_{number}", _EMPTY
+
+    def __arrow_c_schema__(self) -> Any:
+        return self.table.schema.__arrow_c_schema__()
+
+    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
+        return self.table.__arrow_c_stream__(requested_schema)
+
+
+class ArrowSlots:
+    """The slots of one cursor. They belong to the thread that uses the cursor."""
+
+    def __init__(self, cursor: duckdb.DuckDBPyConnection) -> None:
+        self.cursor = cursor
+        self._slots: list[_Slot] = []
+        #: The number of the slot for each name in this transaction. That slot may not exist yet.
+        self._numbers: dict[str, int] = {}
+        self._registered: set[str] = set()
+
+    def put(self, name: str, table: pa.Table) -> str:
+        """Return a relation that has the rows of `table` until the transaction ends or `name` is used again."""
+        number = self._numbers.setdefault(name, len(self._numbers))
+        if number < len(self._slots) and table.num_rows <= _MAX_SLOT_ROWS:
+            self._slots[number].table = table
+            return self._slots[number].name
+        self._registered.add(name)
+        self.cursor.register(name, table)
+        return name
+
+    def clear(self) -> None:
+        """Release the tables after a rollback, and add the slots that were missing, which a rollback would remove."""
+        while self._registered:
+            self.cursor.unregister(self._registered.pop())
+        for slot in self._slots:
+            slot.table = _EMPTY
+        for number in range(len(self._slots), min(len(self._numbers), _MAX_SLOTS)):
+            slot = _Slot(number)
+            self.cursor.register(slot.name, slot)
+            self._slots.append(slot)
+        self._numbers.clear()
