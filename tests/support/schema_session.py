@@ -10,6 +10,7 @@ from typing import Any
 from aurora_mysql.catalog.model import CatalogDelta, Grant, User
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.transaction.cardinality import Cardinalities
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.sql.context.cluster_view import ReplicaStatus
@@ -56,7 +57,7 @@ class Cluster:
 class Variables:
     def all(self, scope: str, ctx: SessionContext) -> Iterator[tuple[str, Any]]:
         found = {"autocommit": True, "version_comment": "Aurora", "aurora_version": "3.0.0", "regexp_time_limit": 32}
-        return iter(found.items())
+        return iter((found | {"information_schema_stats_expiry": 0}).items())
 
     def get(self, name: str, ctx: SessionContext) -> Any:
         return dict(self.all("SESSION", ctx)).get(name)
@@ -72,7 +73,7 @@ class Services(InstanceServices):
         self.system_tables, self.statements = SYSTEM_TABLES, StatementRecorder()
         self.connection_events, self.digests = ConnectionEvents(), DigestSummary()
         self.logins = LoginControls(lambda _: 0)
-        self.analyses = {}
+        self.analyses, self.cardinalities = {}, Cardinalities()
         self.read_offloader = None  # no readers to offload to
 
 

@@ -304,8 +304,9 @@ class RowStore:
                 stored = self.table(change.table_id)
                 if stored is None:
                     continue
-                self.changes.record_rows(change.table_id, lsn)
-                rows += count_rows(change)
+                count = count_rows(change)
+                self.changes.record_rows(change.table_id, lsn, count)
+                rows += count
                 table = stored.keys.table
                 if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
                     stored.unload()  # the rows may already have the new definition

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable
 
 
@@ -12,14 +12,16 @@ class TableChanges:
     def __init__(self, get_horizon_lsn: Callable[[], int]) -> None:
         self._get_horizon_lsn = get_horizon_lsn
         self._last_lsn: dict[int, int] = {}
+        self._changed_rows: Counter[int] = Counter()
         self._defined_lsn: dict[int, int] = {}
         #: The LSN and id of dropped tables that a read view may still ask about.
         self._dropped: deque[tuple[int, int]] = deque()
         #: The LSN of the last schema change that is in the catalog.
         self.schema_lsn = 0
 
-    def record_rows(self, table_id: int, lsn: int) -> None:
+    def record_rows(self, table_id: int, lsn: int, count: int) -> None:
         self._last_lsn[table_id] = lsn
+        self._changed_rows[table_id] += count
 
     def record_definition(self, table_id: int, lsn: int) -> None:
         self._defined_lsn[table_id] = lsn
@@ -30,12 +32,17 @@ class TableChanges:
         while self._dropped and self._dropped[0][0] <= horizon_lsn:
             _, dropped = self._dropped.popleft()
             self._last_lsn.pop(dropped, None)
+            self._changed_rows.pop(dropped, None)
             self._defined_lsn.pop(dropped, None)
         self._dropped.append((lsn, table_id))
 
     def last_lsn(self, table_id: int) -> int:
         """Return the LSN of the last commit that changed the table's rows."""
         return self._last_lsn.get(table_id, 0)
+
+    def get_changed_rows(self, table_id: int) -> int:
+        """Return how many rows of the table were written or deleted since the instance started."""
+        return self._changed_rows[table_id]
 
     def defined_lsn(self, table_id: int) -> int:
         """Return the LSN of the table's last schema change."""

@@ -11,7 +11,7 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
 from aurora_mysql.sql.bound_tree.queries import BoundTable, SystemTableRead
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
-from aurora_mysql.sql.context.services import InstanceServices, ObjectFilter
+from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.result import Value
@@ -31,6 +31,14 @@ def use_system_table(context: BindContext, relation: object) -> SystemTableUse:
     """Record that the statement reads rows that come from Python."""
     context.relations.append(use := SystemTableUse(f"virtual{len(context.relations) + 1}", relation))
     return use
+
+
+def may_read_column(statement: exp.Expr, name: str) -> bool:
+    """Return True if the statement has this lower-case name, or selects all columns of any table."""
+    return any(
+        not isinstance(node.parent, exp.Count) if isinstance(node, exp.Star) else node.name.lower() == name
+        for node in statement.find_all(exp.Star, exp.Identifier)
+    )
 
 
 def push_down_names(condition: exp.Expression, scope: Scope, tables: Sequence[BoundTable]) -> None:
@@ -60,14 +68,27 @@ def _try_name_source(node: exp.Expression) -> NameSource | None:
     return None
 
 
+def _build_filter(use: SystemTableUse, ctx: SessionContext, params: Sequence[Value] | None) -> ObjectFilter:
+    if params is None:
+        return NO_FILTER
+    return ObjectFilter(**{field: str(source(ctx, params)) for field, source in use.names.items()})
+
+
+async def refresh_system_table(
+    use: SystemTableUse, ctx: SessionContext, services: InstanceServices, params: Sequence[Value] | None
+) -> None:
+    """Update the cached values that :func:`read_system_table` will return."""
+    for name in use.cached_columns:
+        await use.relation.refreshes[name](ctx, services, _build_filter(use, ctx, params))
+
+
 def read_system_table(
     use: SystemTableUse, ctx: SessionContext, services: InstanceServices, params: Sequence[Value] | None
 ) -> Sequence[Sequence[Value]]:
     """Return the rows of a system table. With `params`, rows that the conditions exclude may be missing."""
     rows: Sequence[Sequence[Value]]
     if use.names and params is not None:
-        names = {field: str(source(ctx, params)) for field, source in use.names.items()}
-        rows = use.relation.scan(ctx, services, ObjectFilter(**names))
+        rows = use.relation.scan(ctx, services, _build_filter(use, ctx, params))
     else:
         rows = list(use.relation.rows(ctx, services))
     return rows
@@ -82,4 +103,8 @@ def make_loader(use: SystemTableUse, services: InstanceServices) -> PythonFuncti
             raise RestartInDuckDB
         return list(map(tuple, rows))
 
-    return PythonFunction(load)
+    async def refresh_and_load(run: Run) -> list[tuple[Value, ...]]:
+        await refresh_system_table(use, run.ctx, services, run.params)
+        return load(run)
+
+    return PythonFunction(refresh_and_load, may_wait=True) if use.cached_columns else PythonFunction(load)

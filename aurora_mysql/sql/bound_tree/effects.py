@@ -25,6 +25,8 @@ class SystemTableUse:
     relation: Any
     #: The names that the query requires, by the field of `ObjectFilter`.
     names: dict[str, NameSource] = field(default_factory=dict)
+    #: The columns of `SystemTable.refreshes` that the query may read.
+    cached_columns: Sequence[str] = ()
 
 
 @dataclass(slots=True)

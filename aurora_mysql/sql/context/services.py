@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Protocol
 
 from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
+from aurora_mysql.engine.transaction.cardinality import Cardinalities
 from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -105,6 +106,7 @@ def _may_be_equal(requested: str | None, name: str) -> bool:
 
 
 NO_FILTER = ObjectFilter()
+Refresh = Callable[["SessionContext", "InstanceServices", ObjectFilter], Awaitable[None]]
 
 
 @dataclass(frozen=True)
@@ -115,6 +117,8 @@ class SystemTable:
     columns: list[tuple[str, ColumnType]]
     rows: Rows
     filtered_rows: Callable[[SessionContext, InstanceServices, ObjectFilter], list[tuple[Any, ...]]] | None = None
+    #: By lower-case name, the columns with cached values, and what must run before a query that may read them.
+    refreshes: Mapping[str, Refresh] = field(default_factory=dict)
 
     def scan(
         self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter
@@ -152,12 +156,10 @@ class TableAnalysis:
     Attributes:
         rows: the exact number of rows.
         stored_rows: the column store's row count at that time, which includes deleted rows.
-        distinct: the number of distinct values of each index prefix, by the names of its columns.
     """
 
     rows: int
     stored_rows: int
-    distinct: Mapping[tuple[str, ...], int]
     time_us: int
 
 
@@ -184,6 +186,7 @@ class InstanceServices:
     event_runs: dict[tuple[str, str], int] = field(default_factory=dict)
     #: The last ANALYZE TABLE on this instance, by table id.
     analyses: dict[int, TableAnalysis] = field(default_factory=dict)
+    cardinalities: Cardinalities = field(default_factory=Cardinalities)
     #: The column store's row counts by storage name, after the applied and checkpointed LSN at which they were read.
     stored_rows: tuple[tuple[int, int], dict[str, int]] | None = None
     #: The names of read_only and the other modes that are on. Unlike the variables, any thread may read it.

@@ -11,7 +11,7 @@ from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.sql.bind.system_table_filters import read_system_table
+from aurora_mysql.sql.bind.system_table_filters import read_system_table, refresh_system_table
 from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -34,6 +34,7 @@ async def load_system_tables(
     tables: dict[str, Any] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:
+        await refresh_system_table(use, ctx, services, params)
         rows = read_system_table(use, ctx, services, params)
         arrays = []
         for index, (_, kind) in enumerate(use.relation.columns):

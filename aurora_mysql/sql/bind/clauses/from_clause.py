@@ -21,7 +21,7 @@ from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import JoinCondition, Scope, record_column_read
-from aurora_mysql.sql.bind.system_table_filters import make_loader, use_system_table
+from aurora_mysql.sql.bind.system_table_filters import make_loader, may_read_column, use_system_table
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundTable, StoredTable, SystemTableRead
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, SuppliedSource
@@ -218,7 +218,7 @@ class FromClause:
         with plan_ctx.needs.use_context(get_security_context(node)):
             actor = plan_ctx.needs.security_ctx
             if isinstance(source, SystemTable):
-                tree = self.system_table(source, database, alias)
+                tree = self.system_table(node, source, database, alias)
             elif isinstance(source, View):
                 with plan_ctx.needs.use_context(actor.enter_view(source)):
                     tree = self.view(source, alias)
@@ -238,9 +238,10 @@ class FromClause:
         # A join with a single empty row carries the condition.
         tree.row_form = Join(DerivedSource("", Select(), 0), tree.row_form, (test,))
 
-    def system_table(self, table: SystemTable, database: str, alias: str) -> JoinTree:
+    def system_table(self, node: exp.Table, table: SystemTable, database: str, alias: str) -> JoinTree:
         use, services, source = use_system_table(self.context, table), self.context.plan_ctx.services, Source(alias)
         columns = [RelationColumn(name, types.from_column_type(t)) for name, t in table.columns]
+        use.cached_columns = [name for name in table.refreshes if may_read_column(node.root(), name)]
         # The other tables describe running statements, among which a statement must see itself.
         if any(table is other for other in services.system_tables.catalog_tables.values()):
             source = SuppliedSource(alias, make_loader(use, services), len(columns))

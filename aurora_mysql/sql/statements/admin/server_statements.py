@@ -176,6 +176,16 @@ async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) 
     return [*duplicates, *(f"Memory and DuckDB differ at key {key}" for key in differing)]
 
 
+def _describe_missing(services: InstanceServices, keyword: str, database: str, name: str) -> list[tuple[str, str]]:
+    """Return the type and text of the messages about a name that is no table."""
+    catalog = services.engine.catalog
+    if database not in catalog.databases and database not in services.system_tables.by_database:
+        return [("Error", mysql_error(1049, database).message), ("error", "Corrupt")]
+    is_view = keyword != "CHECK" and (database, name) in catalog.views
+    error = mysql_error(1347, database, name, "BASE TABLE") if is_view else mysql_error(1146, database, name)
+    return [("Error", error.message), ("status", "Operation failed")]
+
+
 def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     """Plan ANALYZE, OPTIMIZE, CHECK or REPAIR TABLE.
 
@@ -217,7 +227,9 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             full, op = f"{schema}.{table}", keyword.lower()
             definition = ctx.overlay_temporary_tables(plan_ctx.engine.catalog).table(schema, table)
             if definition is None:
-                rows.append((full, op, "Error", f"Table '{full}' doesn't exist"))
+                rows += [(full, op, *row) for row in _describe_missing(plan_ctx.services, keyword, schema, table)]
+            elif ctx.table_locks and not definition.temporary and (schema, table) not in ctx.table_locks:
+                rows.append((full, op, "Error", mysql_error(1100, table).message))
                 rows.append((full, op, "status", "Operation failed"))
             elif definition.id in plan_ctx.engine.crashed:
                 rows.append((full, op, "Error", mysql_error(1194, table).message))
@@ -228,8 +240,7 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
             elif keyword == "REPAIR":
                 rows.append((full, op, "note", "The storage engine for the table doesn't support repair"))
             else:
-                # LOCK TABLES restricts which tables the session's queries can read.
-                if keyword != "CHECK" and not definition.temporary and not ctx.table_locks:
+                if keyword != "CHECK":
                     await analyze_table(definition, plan_ctx.services, ctx)
                 if finds_old_keys and has_old_keys(definition):
                     rows.append((full, op, "note", "Table has old collation keys; ALTER TABLE ... FORCE updates them"))

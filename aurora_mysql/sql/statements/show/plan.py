@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices, Rows
@@ -30,6 +30,8 @@ class ShowPlan:
     ) -> None:
         self.cacheable = cacheable
         self.services, self._rows = services, rows
+        #: Updates cached values before `rows` reads them.
+        self.refresh: Callable[[SessionContext, InstanceServices], Awaitable[None]] | None = None
         self._like: tuple[int, Callable[[str], bool]] | None = None
         self._where: WhereFilter | None = None
         self._types = [(c, text(256)) if isinstance(c, str) else c for c in columns]
@@ -42,6 +44,8 @@ class ShowPlan:
         self._where = WhereFilter(cur, self._types, binary)
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
+        if self.refresh is not None:
+            await self.refresh(ctx, self.services)
         rows = list(self._rows(ctx, self.services))
         assert self.columns is not None
         if self._like is not None:

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.ddl.table_builder import storage_bytes
 
 PAGE_BYTES = 16384
@@ -40,13 +44,18 @@ class TableSizes:
         return rows, width if rows else 0, max(-(-rows * width // PAGE_BYTES), 1) * PAGE_BYTES
 
     def estimate_cardinality(self, table: Table, index: Index, length: int) -> int:
-        """Estimate the distinct values of the first `length` columns of `index`. Return 0 if they were not counted.
+        """Estimate the distinct values of the first `length` parts of `index`, after :func:`refresh_cardinalities`.
 
-        Migration tools read the indexes of many tables, so only an analyzed table costs a query of the column store.
+        For a table that was not counted, return the last known number of rows.
         """
-        analysis = self._services.analyses.get(table.id)
-        if analysis is None:
-            return 0
-        if index.kind != "BTREE" or (index.unique and length == len(index.parts)):
-            return self.estimate_rows(table)
-        return analysis.distinct.get(index.columns[:length], 0)
+        counted = self._services.cardinalities.get(table, index, length)
+        return self._services.engine.table_sizes.get_last_estimate(table) if counted is None else counted
+
+
+async def refresh_cardinalities(ctx: SessionContext, services: InstanceServices, tables: Iterable[Table]) -> None:
+    """Update the outdated cardinalities of `tables`, outside the session's transaction."""
+    tx = services.engine.begin(NoSession(), read_only=True, autocommit=True)
+    try:
+        await services.cardinalities.refresh(tx, tables, services.variables.get("information_schema_stats_expiry", ctx))
+    finally:
+        await tx.rollback()

@@ -42,7 +42,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     longtext,
     text,
 )
-from aurora_mysql.sql.statements.show.table_sizes import TableSizes
+from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 
 
@@ -254,7 +254,10 @@ def plan_index(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         ("Cardinality", bigint(False)), ("Sub_part", bigint(False)), "Packed", "Null", "Index_type", "Comment",
         ("Index_comment", text(1024)), "Visible", ("Expression", longtext()),
     ]  # fmt: skip
-    return parse_filter(cur, ShowPlan(plan_ctx.services, columns, rows))
+    plan = ShowPlan(plan_ctx.services, columns, rows)
+    if isinstance(resolved, Table):
+        plan.refresh = lambda ctx, services: refresh_cardinalities(ctx, services, [resolved])
+    return parse_filter(cur, plan)
 
 
 def is_mariadb_dump(ctx: SessionContext) -> bool:

@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
+from aurora_mysql.sql.statements.show.information_schema.objects import refresh_statistics, visible_tables
 from aurora_mysql.sql.statements.show.system_table_builders import bigint, columns_of, datetime_type, text, utc_datetime
 from aurora_mysql.sql.statements.show.table_sizes import PAGE_BYTES, TableSizes
 
@@ -144,5 +144,6 @@ MYSQL: dict[str, SystemTable] = {
         columns_of("database_name", "table_name", "index_name", ("last_update", datetime_type()), "stat_name",
                    ("stat_value", bigint()), ("sample_size", bigint()), ("stat_description", text(1024))),
         _index_stats,
+        refreshes={"stat_value": refresh_statistics},
     ),
 }  # fmt: skip

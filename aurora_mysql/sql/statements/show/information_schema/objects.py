@@ -36,7 +36,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     text,
     utc_datetime,
 )
-from aurora_mysql.sql.statements.show.table_sizes import TableSizes
+from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
 from aurora_mysql.util.memoize import identity_cache
 
@@ -248,6 +248,10 @@ def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[s
             )  # fmt: skip
 
 
+async def refresh_statistics(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter) -> None:
+    await refresh_cardinalities(ctx, services, visible_tables(ctx, services, name_filter))
+
+
 def _statistics(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
     rows: list[Row] = []
     visibility, sizes = Visibility(services.engine.catalog, ctx), TableSizes(services)
@@ -305,6 +309,7 @@ RELATIONS: dict[str, SystemTable] = {
                    ("INDEX_COMMENT", text(2048)), "IS_VISIBLE", ("EXPRESSION", longtext())),
         _statistics,
         _statistics,
+        {"cardinality": refresh_statistics},
     ),
     "views": SystemTable(
         columns_of("TABLE_CATALOG", "TABLE_SCHEMA", "TABLE_NAME", ("VIEW_DEFINITION", longtext()), "CHECK_OPTION",
