@@ -6,15 +6,21 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bound_tree.tree import NO_HINTS, IndexHints
 from aurora_mysql.sql.context.plan import PlanContext
+
+#: A key in a table node's meta. It has the verb, the purpose and the lower-case index names of each optimizer hint.
+INDEX_RULES = "index_rules"
+
+
+def find_table(node: object, plan_ctx: PlanContext) -> Table | None:
+    return plan_ctx.catalog.table(node.db or plan_ctx.database, node.name) if isinstance(node, exp.Table) else None
 
 
 def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | None:
     """Return error 1176 for the first name that is not an index of its table or a prefix of one."""
     for hint in tree.find_all(exp.IndexTableHint):
-        node = hint.parent
-        table = plan_ctx.catalog.table(node.db or plan_ctx.database, node.name) if isinstance(node, exp.Table) else None
-        if table is None:
+        if (table := find_table(hint.parent, plan_ctx)) is None:
             continue
         for name in hint.expressions:
             if not any(index.name.lower().startswith(name.name.lower()) for index in table.indexes):
@@ -22,19 +28,22 @@ def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | Non
     return None
 
 
-def list_ignored_indexes(table: Table, node: exp.Table) -> frozenset[str]:
-    """Return the lower-case names of the indexes that the hints of a table exclude. A hint may abbreviate a name."""
-    if not node.args.get("hints"):
-        return frozenset()
-    names = [index.name.lower() for index in table.indexes]
-    allowed, ignored = None, set[str]()
-    for hint in node.args["hints"]:
+def bind_index_hints(table: Table, node: exp.Table) -> IndexHints:
+    """Combine the hints of a table. Optimizer hints replace those after its name, which may abbreviate an index."""
+    rules, written = list(node.meta.get(INDEX_RULES, ())), node.args.get("hints") or ()
+    if not rules and not written:
+        return NO_HINTS
+    names = {index.name.lower() for index in table.indexes}
+    for hint in written if all(purpose == "MERGE" for _, purpose, _ in rules) else ():
         given = [one.name.lower() for one in hint.expressions]
         matches = {
             name for name in names for one in given if name == one or (one not in names and name.startswith(one))
         }
-        if str(hint.this).upper() != "IGNORE":
-            allowed = matches | (allowed or set())
-        elif not hint.args.get("target") or str(hint.args["target"]).upper() == "JOIN":
-            ignored |= matches
-    return frozenset(ignored if allowed is None else ignored | (set(names) - allowed))
+        rules.append((str(hint.this).upper(), str(hint.args.get("target") or "").upper(), matches))
+    excluded, forced = set[tuple[str, str]](), set[str]()
+    for purpose in ("JOIN", "ORDER BY", "GROUP BY", "MERGE"):
+        own = [(verb, named) for verb, one, named in rules if one == purpose or (not one and purpose != "MERGE")]
+        unnamed = names.difference(*[named for verb, named in own if verb != "IGNORE"] or [names])
+        excluded.update((name, purpose) for name in unnamed.union(*[named for verb, named in own if verb == "IGNORE"]))
+        forced.update(purpose for verb, _ in own if verb == "FORCE")
+    return IndexHints(frozenset(excluded), frozenset(forced))

@@ -65,6 +65,8 @@ class Join:
     conditions: tuple[Expr, ...] = ()
     is_outer: bool = False
     is_straight: bool = False
+    #: Pairs of lower-case aliases within this join, of which the first should be read before the second.
+    hinted_order: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(slots=True, eq=False)

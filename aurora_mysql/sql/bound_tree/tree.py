@@ -59,11 +59,25 @@ class Source:
     alias: str
 
 
+class IndexHints(NamedTuple):
+    """Says what a table's indexes may be used for. The purposes are JOIN (any search), ORDER BY, GROUP BY and MERGE."""
+
+    #: Pairs of an index's lower-case name and a purpose.
+    excluded: frozenset[tuple[str, str]] = frozenset()
+    #: The purposes for which an index must be used if that is possible.
+    forced: frozenset[str] = frozenset()
+
+    def allows(self, index_name: str, purpose: str) -> bool:
+        return (index_name.lower(), purpose) not in self.excluded
+
+
+NO_HINTS = IndexHints()
+
+
 @dataclass(slots=True, eq=False)
 class TableSource(Source):
     table: Table
-    #: The lower-case names of the indexes that hints exclude.
-    ignored_indexes: frozenset[str] = frozenset()
+    hints: IndexHints = NO_HINTS
 
 
 @dataclass(slots=True, eq=False)

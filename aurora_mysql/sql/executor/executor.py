@@ -373,6 +373,8 @@ class Executor(SessionOperations):
         for _ in range(MAX_REPLANS):
             cached, params = await self.planning.plan_any(ctx, statement)
             self.planning.check_privileges(ctx, cached)
+            if cached.hint_warnings and not ctx.programs:
+                _warn_about_forms(ctx, cached.hint_warnings)
             catalog = self.engine.catalog
             plan = cached.plan if statement.rows is None else ScannedInsert(cached.plan, statement.rows)
             try:

@@ -1,7 +1,7 @@
-"""Read a statement's optimizer hints, and apply those that have an effect: SET_VAR and MAX_EXECUTION_TIME.
+"""Apply the optimizer hints that concern a statement's execution: SET_VAR and MAX_EXECUTION_TIME.
 
-The other hints choose among MySQL's query plans, so ignoring them changes no result. As in MySQL, a hint that can't be
-followed gives a warning and never an error.
+`bind/optimizer_hints.py` resolves those about its plan. As in MySQL, a hint that can't be followed gives a warning and
+never an error.
 """
 
 from __future__ import annotations
@@ -16,19 +16,10 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.context.variables.variable_definitions import HINTABLE, VARIABLES
-from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.parse.hints import MAX_COMMENT_CHARS, split_hints
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
 
-PLAN_HINTS = word_set("""
-    BKA NO_BKA BNL NO_BNL DERIVED_CONDITION_PUSHDOWN NO_DERIVED_CONDITION_PUSHDOWN GROUP_INDEX NO_GROUP_INDEX HASH_JOIN
-    NO_HASH_JOIN INDEX NO_INDEX INDEX_MERGE NO_INDEX_MERGE JOIN_FIXED_ORDER JOIN_INDEX NO_JOIN_INDEX JOIN_ORDER
-    JOIN_PREFIX JOIN_SUFFIX MERGE NO_MERGE MRR NO_MRR NO_ICP NO_RANGE_OPTIMIZATION ORDER_INDEX NO_ORDER_INDEX QB_NAME
-    SEMIJOIN NO_SEMIJOIN SKIP_SCAN NO_SKIP_SCAN SUBQUERY
-""")
-#: Hints beyond this offset in their comment are reported as a syntax error, which bounds the work on the event loop.
-_MAX_COMMENT_CHARS = 4096
-_HINT = re.compile(r"""\s*+(\w++)\s*+\(((?:'[^']*+'|"[^"]*+"|`[^`]*+`|[^()'"`])*+)\)""")
 _ASSIGNMENT = re.compile(
     r"""`?(?P<name>\w++)`?\s*+=\s*+(?:(?P<integer>\d{1,20})(?P<unit>[KMG])?|(?P<decimal>\d*+\.\d++)|(?P<word>\w++)"""
     r"""|'(?P<single>[^']*+)'|"(?P<double>[^"]*+)")""",
@@ -67,8 +58,7 @@ def read_hints(statement: Statement) -> Hints:
 
 def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) -> None:
     position = 0
-    while match := _HINT.match(comment, position, _MAX_COMMENT_CHARS):
-        name, argument = match[1].upper(), match[2].strip()
+    for name, argument, end in split_hints(comment):
         if name == "SET_VAR" and (assignment := _ASSIGNMENT.fullmatch(argument)):
             _add_assignment(hints, assignment)
         elif name == "MAX_EXECUTION_TIME" and _MILLISECONDS.fullmatch(argument):
@@ -78,10 +68,10 @@ def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) 
                 hints.time_limit_ms = int(argument) or None
         elif name == "RESOURCE_GROUP":
             hints.warnings.append((3651, f"Resource Group '{argument}' does not exist."))
-        elif name not in PLAN_HINTS:
+        elif name in ("SET_VAR", "MAX_EXECUTION_TIME"):
             break
-        position = match.end()
-    if rest := comment[position : position + _MAX_COMMENT_CHARS].strip():
+        position = end
+    if rest := comment[position : position + MAX_COMMENT_CHARS].strip():
         hints.warnings.append((1064, f"Optimizer hint syntax error near {rest[:80]!a}"))
 
 

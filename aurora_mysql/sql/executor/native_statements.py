@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.commands import build_command
+from aurora_mysql.sql.executor.hints import Hints, read_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
@@ -204,7 +205,7 @@ class NativeStatements:
                 template = template._replace(params=(parse_savepoint_name(statement),))
             return _native.Statement(name, tag, template, None, 0), frozenset()
         require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
-        require(not statement.hints, PythonReason.CLAUSE)
+        require(read_hints(statement) == Hints(), PythonReason.CLAUSE)
         self._planning.check_privileges(ctx, cached)
         charset, is_binary = self._results.charset, not isinstance(source, str)
         plan, pinned, sized = build_command(cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary)

@@ -219,17 +219,18 @@ class Planning:
 
     def _cache_plan(self, plan_ctx: PlanContext, plan: Plan, key: tuple[Any, ...] | None) -> CachedPlan:
         """Wrap `plan` in a CachedPlan, and store it under `key` if it is cacheable."""
+        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use)
+        cached.scans_table, cached.hint_warnings = plan_ctx.scans_table, plan_ctx.hint_warnings
         if key is None or plan_ctx.single_use:
-            return CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.single_use, scans_table=plan_ctx.scans_table)
+            return cached
         headings = add_sized_columns(plan_ctx.headings, plan.columns or ())
         if headings and any(isinstance(value, tuple) for value in plan_ctx.params):
             # Adapting the columns to each execution would take time for every item of a long list.
             plan_ctx.pinned_params.update(list_used_params(headings, plan.columns or ()))
             headings = {}
         plan_ctx.pinned_params |= plan_ctx.inlined_params or set()
-        cached = CachedPlan(plan, plan_ctx.needs.collect(), not plan_ctx.rewrites_literals, headings=headings)
+        cached.follows_text, cached.headings = not plan_ctx.rewrites_literals, headings
         cached.pinned_params, cached.sized_params = frozenset(plan_ctx.pinned_params), frozenset(plan_ctx.sized_params)
-        cached.scans_table = plan_ctx.scans_table
         cached.numeric_placeholders = frozenset(plan_ctx.numeric_placeholders)
         cached.repeatable_params = frozenset(plan_ctx.repeatable_params)
         cached.spelling = None if plan.columns is None or plan_ctx.stores_values else plan_ctx.spelling

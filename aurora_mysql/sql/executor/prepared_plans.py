@@ -108,7 +108,8 @@ async def try_make_entry(
         columns = name_columns(cached.plan.columns, cached.headings, extracted, literal_texts(bound))
     has_cells = bound.type in ("INSERT", "REPLACE") and parameterize(bound).row_params > 0
     entry = KnownStatement(
-        cached, bound.type, counter, None, nulls_of(extracted), columns, warnings=find_form_warnings(bound),
+        cached, bound.type, counter, None, nulls_of(extracted), columns,
+        warnings=(*find_form_warnings(bound), *cached.hint_warnings),
         shape=shape,
         has_cells=has_cells,
     )  # fmt: skip

@@ -13,9 +13,10 @@ from typing import Any
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.parse.bound_values import BoundText
 from aurora_mysql.sql.parse.grammar.statements import check_text
+from aurora_mysql.sql.parse.hints import parse_plan_hints
 from aurora_mysql.sql.parse.rewrites import list_rewrite
 from aurora_mysql.sql.parse.rewrites.lifted_values import HEX_KINDS, find_outer_clause, lift_values, read_negative
-from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement, join_with_hints
 from aurora_mysql.sql.result import Value
 
 #: The prefixes of hexadecimal literals. Some identifiers also start with ``0x``.
@@ -89,7 +90,16 @@ def normalize_insert(statement: Statement) -> Statement:
     new_index = {old: new for new, old in enumerate(kept, len(rewritten))}
     rewritten += [tokens[old] if isinstance(old, int) else old for old in kept]
     literals = {new_index[i]: literal for i, literal in statement.literals.items() if i in new_index}
-    return Statement(statement.text, rewritten, literals, "INSERT", statement.param_count, flags, statement.row_alias)
+    return Statement(
+        statement.text,
+        rewritten,
+        literals,
+        "INSERT",
+        statement.param_count,
+        flags,
+        statement.row_alias,
+        hints=statement.hints,
+    )
 
 
 def _ends_value(tokens: list[str], index: int) -> bool:
@@ -160,8 +170,14 @@ def _extract_literals(statement: Statement) -> Fingerprint:
         kinds.append("s" if kind in HEX_KINDS else kind)
         params.append(value)
         positions.append(index)
-    key = " ".join(tokens) + (f" {placeholders}" if placeholders else "")
+    key = _make_key(statement, tokens) + (f" {placeholders}" if placeholders else "")
     return Fingerprint(key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params)
+
+
+def _make_key(statement: Statement, tokens: list[str]) -> str:
+    """Return the tokens with the hints that affect the plan. Others, such as time limits, may vary with each call."""
+    has_plan_hints = statement.hints and any(any(parse_plan_hints(comment)) for _, comment in statement.hints)
+    return join_with_hints(tokens) if has_plan_hints else " ".join(tokens)
 
 
 def _find_row_clauses(statement: Statement) -> int | None:
@@ -291,7 +307,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
     normalized = [*tokens[: start + 1], *first, *trailing]
     positions = [i for i, token in enumerate(normalized) if token[0] == "?"]
     kinds = [normalized[i][1:] for i in positions]
-    key, is_rewritten = " ".join(normalized), has_minus or bool(tail)
+    key, is_rewritten = _make_key(statement, normalized), has_minus or bool(tail)
     return Fingerprint(key, params, kinds, normalized, positions, rows, row_params, len(tail), is_rewritten)
 
 

@@ -317,6 +317,7 @@ class _LoopOrderer:
         needed: set[object] = set(self._follows.get(member, ()))
         own = list(member.list_sources()) if isinstance(member, Nest) else [member]
         for source in own:
+            needed.update(self._follows.get(source, ()))
             needed |= self._find_owners(source.query) if isinstance(source, DerivedSource) else set()
         return needed.isdisjoint(pending.difference(own))
 

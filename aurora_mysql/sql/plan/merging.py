@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select
+from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
@@ -60,6 +60,9 @@ class Flattener:
             added: list[Source | Nest] = [right] if node.is_outer else right.members
             for member in added if node.is_outer or node.is_straight else ():
                 self.follows.setdefault(member, set()).update(left.list_sources())
+            for earlier, later in node.hinted_order:
+                for source in self._list_named(node, later):
+                    self.follows.setdefault(source, set()).update(self._list_named(node, earlier))
             nest.members += [*left.members, *added]
             nest.conditions += left.conditions + ([] if node.is_outer else right.conditions)
         elif isinstance(node, DerivedSource) and (query := self._find_mergeable(node, is_optional=is_optional)):
@@ -68,6 +71,12 @@ class Flattener:
         else:
             self.roots[node] = root or node
             nest.members.append(node)
+
+    def _list_named(self, node: Join | Source | None, alias: str | None) -> Iterator[Source]:
+        """Yield the table with an alias, or with None all tables. A merged table stands for those of its query."""
+        for source in list_sources(node):
+            if alias in (None, source.alias.lower()):
+                yield from self._list_named(self.merged[source].sources, None) if source in self.merged else (source,)
 
     def _find_mergeable(self, source: DerivedSource, *, is_optional: bool) -> Select | None:
         query = source.query

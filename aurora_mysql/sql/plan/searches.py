@@ -155,27 +155,40 @@ def choose_search(
     wanted_order: WantedOrder,
 ) -> Search:
     """Return the best search for restrictions that `RestrictionFinder` has found in `condition_count` conditions."""
-    table, known = source.table, describe_indexes(source.table)
-    indexes = [index for index in known.ordered if index.name.lower() not in source.ignored_indexes]
+    table, known, hints = source.table, describe_indexes(source.table), source.hints
+    indexes = [index for index in known.ordered if hints.allows(index.name, "JOIN")]
+    mergeable = [index for index in indexes if hints.allows(index.name, "MERGE")] if alternatives else []
+    sorting = "GROUP BY" if wanted_order.for_groups else "ORDER BY"
     useful = {one.position for one in common}.union([position for position, _ in wanted_order.order[:1]])
-    searches = [Search(table, ((one, (_match(one, common),)),)) for one in indexes if one.positions[0] in useful]
+    searches = [
+        Search(table, ((one, (_match(one, common) if hints.allows(one.name, "JOIN") else Range(),)),))
+        for one in known.ordered
+        if one.positions[0] in useful
+    ]
     if alternatives:
-        searches += _list_unions(table, indexes, [[*common, *more] for more in alternatives])
+        searches += _list_unions(table, indexes, mergeable, [[*common, *more] for more in alternatives])
     if known.inverted:
         searches += _list_inverted(source, common, alternatives)
     usable = tuple(dict.fromkeys(name for one in searches if one.is_restricted for name in one.index_names))
     for search in searches:
-        _apply_order(search, wanted_order)
-    may_scan = wanted_order.is_limited or wanted_order.for_groups
+        if search.inverted or hints.allows(search.index.name, sorting):
+            _apply_order(search, wanted_order)
+    may_scan = wanted_order.is_limited or wanted_order.for_groups or sorting in hints.forced
     searches = [one for one in searches if one.is_restricted or (one.is_ordered and (may_scan or one.index.is_primary))]
     if not any([one.is_narrow for one in searches]):
         searches.append(Search(table, ((known.ordered[0], (Range(),)),)))
+    further, demanded = _list_further(source, mergeable, common, alternatives, wanted_order), list[Search]()
+    if "MERGE" in hints.forced:
+        demanded = [one for one in (*searches, *further) if len(one.scans) > 1 and one.is_restricted]
+    elif sorting in hints.forced and "JOIN" not in hints.forced:
+        demanded = [one for one in searches if one.is_ordered or one.is_one_row]
+    searches = demanded or searches
     if len(searches) > 1:
         searches.sort(key=lambda search: rank_search(search, condition_count, wanted_order), reverse=True)
     best = searches[0]
     if not best.is_obvious:
-        best.others = [one for one in searches[1:] if one.index in indexes or one.inverted]
-        best.others += _list_further(source, indexes, common, alternatives, wanted_order)
+        best.others = [one for one in searches[1:] if one.index in indexes or one.inverted or one.is_ordered]
+        best.others += () if demanded else further
     for search in best.others:
         search.usable = usable
     best.usable = usable
@@ -266,14 +279,16 @@ def _match(index: TableIndex, restrictions: Alternative) -> Range:
     return Range(tuple(prefix))
 
 
-def _list_unions(table: Table, indexes: Sequence[TableIndex], alternatives: Sequence[Alternative]) -> Iterator[Search]:
+def _list_unions(
+    table: Table, indexes: Sequence[TableIndex], mergeable: Sequence[TableIndex], alternatives: Sequence[Alternative]
+) -> Iterator[Search]:
     """Yield searches with a range for each alternative: in one index, and in the index that suits each."""
     alternatives = [exclude_contradictions(table, one) for one in alternatives]
     matches = {index: tuple(_match(index, one) for one in alternatives) for index in indexes}
     yield from (Search(table, (scan,)) for scan in matches.items() if all(one.restrictions for one in scan[1]))
     chosen: dict[TableIndex, list[Range]] = {}
-    for number in range(len(alternatives) if indexes else 0):
-        index = max(indexes, key=lambda one: _weigh(table, matches[one][number]))
+    for number in range(len(alternatives) if mergeable else 0):
+        index = max(mergeable, key=lambda one: _weigh(table, matches[one][number]))
         chosen.setdefault(index, []).append(matches[index][number])
     if len(chosen) > 1:
         yield Search(table, tuple((index, tuple(ranges)) for index, ranges in chosen.items()))
@@ -286,7 +301,7 @@ def _list_inverted(source: TableSource, common: Alternative, alternatives: Seque
     def list_scans(restrictions: Alternative) -> Iterator[InvertedScan]:
         for one in restrictions:
             declared = one.lookup and one.lookup.inverted
-            if declared and declared.visible and declared.name.lower() not in source.ignored_indexes:
+            if declared and declared.visible and source.hints.allows(declared.name, "JOIN"):
                 index = known.inverted[declared.name]
                 yield InvertedScan(index, one, _match(index, [*restrictions, *common]).prefix)
 

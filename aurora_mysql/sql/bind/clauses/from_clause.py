@@ -14,8 +14,9 @@ from aurora_mysql.sql.bind.clauses.json_table import bind_json_table
 from aurora_mysql.sql.bind.column_names import ColumnNames
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.index_hints import list_ignored_indexes
+from aurora_mysql.sql.bind.index_hints import bind_index_hints
 from aurora_mysql.sql.bind.metadata import define_result_column
+from aurora_mysql.sql.bind.optimizer_hints import JOIN_ORDER
 from aurora_mysql.sql.bind.output import list_column_names, make_derived_table
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
@@ -26,11 +27,12 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.queries import BoundJoin, BoundTable, StoredTable, SystemTableRead
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.bound_tree.tree import Expr, Source, TableSource, Unsupported
+from aurora_mysql.sql.bound_tree.tree import NO_HINTS, Expr, IndexHints, Source, TableSource, Unsupported
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context, is_target, read_privilege
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
+from aurora_mysql.sql.parse.hints import FIXED_ORDER
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.memoize import identity_cache
@@ -131,16 +133,14 @@ def _list_typed_columns(table: Table) -> list[tuple[Column, types.SqlType]]:
     return [(column, types.from_column_type(column.type)) for column in table.columns]
 
 
-def bind_stored_table(
-    context: BindContext, table: Table, alias: str, ignored: frozenset[str] = frozenset()
-) -> StoredTable:
-    """Return one occurrence of a base table. `ignored` names the indexes that hints exclude."""
+def bind_stored_table(context: BindContext, table: Table, alias: str, hints: IndexHints = NO_HINTS) -> StoredTable:
+    """Return one occurrence of a base table."""
     context.use(table)
     columns = [RelationColumn(c.name, t, c, c.invisible) for c, t in _list_typed_columns(table)]
     if irregular := context.plan_ctx.engine.irregular_values.get(table.id):
         for column in columns:
             column.type = _allow_irregular(column.type, irregular)
-    context.table_sources.append(source := TableSource(alias, table, ignored))
+    context.table_sources.append(source := TableSource(alias, table, hints))
     return StoredTable(Relation(alias, table.database, columns, table, source=source), table)
 
 
@@ -155,15 +155,19 @@ class FromClause:
 
     def __init__(self, queries: QueryBinder, scope: Scope) -> None:
         self.queries, self.scope = queries, scope
-        self.context = queries.context
+        self.context, self._is_straight = queries.context, False
 
     def bind(self, source: exp.Expression | None, joins: list[exp.Join]) -> BoundJoin | BoundTable | None:
         """Fill the scope and return its tables, if there are any."""
+        hints = {} if source is None else source.meta
+        self._is_straight = FIXED_ORDER in hints
         tree = None if source is None else self.factor(source, None)
         for join in joins:
             tree = self.join(tree, join)
         if tree is None:
             return None
+        if isinstance(tree.row_form, Join) and not self._is_straight:
+            tree.row_form.hinted_order = hints.get(JOIN_ORDER, ())
         scope = self.scope
         for relation in tree.relations:
             scope.add(self.context.plan_ctx.track_temporary(relation))
@@ -223,7 +227,7 @@ class FromClause:
                 with plan_ctx.needs.use_context(actor.enter_view(source)):
                     tree = self.view(source, alias)
             else:
-                tree = _leaf(bind_stored_table(self.context, source, alias, list_ignored_indexes(source, node)))
+                tree = _leaf(bind_stored_table(self.context, source, alias, bind_index_hints(source, node)))
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
         if not isinstance(source, Table) or not source.temporary:
@@ -330,7 +334,7 @@ class FromClause:
             join.on, test = self.queries.binder.bind_condition(on, both)
             tests = [test]
         sides = (right.row_form, left.row_form) if side == "RIGHT" else (left.row_form, right.row_form)
-        row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight="STRAIGHT" in kind)
+        row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight=self._is_straight or "STRAIGHT" in kind)
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
         return JoinTree(join, row_form, both.relations, star, merged)
 

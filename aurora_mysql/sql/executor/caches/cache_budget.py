@@ -71,6 +71,7 @@ class CachedPlan:
     generation: int = 0
     #: The plan reads a whole table or index. Only `log_queries_not_using_indexes` makes planners find that out.
     scans_table: bool = False
+    hint_warnings: tuple[tuple[int, str], ...] = ()
 
 
 class EvictableCache(Protocol):

@@ -7,7 +7,9 @@ from sqlglot import exp
 from aurora_mysql.sql.parse.grammar.cursor import END, INTEGER, PARAMETER, STRING, VARIABLE, make_identifier
 from aurora_mysql.sql.parse.grammar.operands import make_call, make_column
 from aurora_mysql.sql.parse.grammar.tables import TableGrammar
+from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS
+from aurora_mysql.sql.parse.tokens.statement import HintedKeyword
 from aurora_mysql.sql.parse.trees import Node, make_node
 
 _SET_OPERATIONS: dict[str, type[Node]] = {"UNION": exp.Union, "EXCEPT": exp.Except, "INTERSECT": exp.Intersect}
@@ -119,10 +121,16 @@ class QueryGrammar(TableGrammar):
         if self.accept("TABLE"):
             return _select_all(self.table_name())
         if not self.accept("VALUES"):
-            return self._select()
+            return self.attach_hints(self.position, self._select())
         if self.position == 1 and self.symbol != "ROW":  # Only a nested VALUES may omit the word.
             self.refuse()
         return self.rows()
+
+    def attach_hints(self, position: int, block: Node) -> Node:
+        """Return `block` with the optimizer hints of its keyword, which is at `position`."""
+        if isinstance(keyword := self.tokens[position], HintedKeyword):
+            block.meta[COMMENT] = keyword.comment
+        return block
 
     def rows(self) -> Node:
         return make_node(exp.Values, expressions=self.comma_list(self._row))
@@ -155,6 +163,8 @@ class QueryGrammar(TableGrammar):
             is_dual = self.symbol == "DUAL"
             first = make_node(exp.Table, this=make_identifier(self.advance())) if is_dual else self.table()
             select.args["from_"] = make_node(exp.From, this=first)
+            if modifiers and any(modifier.this == "STRAIGHT_JOIN" for modifier in modifiers):
+                first.meta[FIXED_ORDER] = True
             if not is_dual:
                 self.add_joins(select)
         self.add_where(select)

@@ -48,9 +48,10 @@ class StatementGrammar(QueryGrammar):
             return self._insert()
         ctes = self.with_clause()
         self.require(self.symbol != "WITH")
-        if self.accept("UPDATE"):
-            return attach_ctes(ctes, self._update())
-        return attach_ctes(ctes, self._delete() if self.accept("DELETE") else self.query())
+        if word := self.accept_any(("UPDATE", "DELETE")):
+            parse_write = self._update if word == "UPDATE" else self._delete
+            return attach_ctes(ctes, self.attach_hints(self.position - 1, parse_write()))
+        return attach_ctes(ctes, self.query())
 
     def setting(self) -> None:
         """Consume one assignment of a SET. Other forms (NAMES, TRANSACTION) are left to their own parsers."""

@@ -45,6 +45,17 @@ def too_many_tokens() -> MySQLError:
     return mysql_error(3170, MAX_TOKENS * _BYTES_PER_TOKEN, "parser_max_mem_size", "Parser bailed out for this query.")
 
 
+class HintedKeyword(str):
+    """The token before an optimizer hint comment. It carries the comment through rewrites that move tokens."""
+
+    __slots__ = ("comment",)
+    comment: str
+
+
+def join_with_hints(tokens: list[str]) -> str:
+    return " ".join([f"{one} /*+{one.comment}*/" if isinstance(one, HintedKeyword) else one for one in tokens])
+
+
 @dataclass(slots=True)
 class Statement:
     """One tokenized statement.
@@ -136,6 +147,9 @@ def split(
         if kind == "space" or kind == "comment":
             if kind == "comment" and text[2] == "+" and _accepts_hints(current):
                 current.hints += ((len(current.tokens), text[3:-2]),)
+                if not isinstance(current.tokens[-1], HintedKeyword):
+                    current.tokens[-1] = keyword = HintedKeyword(current.tokens[-1])
+                    keyword.comment = text[3:-2]
             # Later stages scan the text without slicing, so shrink a huge or invalid gap to one space.
             if offset - token_end > SLICE_CHARS or (has_invalid and has_invalid_bytes(text)):
                 joins = edits and edits[-1][1:] == (start, " ")

@@ -10,6 +10,7 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import check_explain
 from aurora_mysql.sql.bind.index_hints import unknown_key
+from aurora_mysql.sql.bind.optimizer_hints import resolve_hints
 from aurora_mysql.sql.bind.output import RETURNED
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
@@ -18,7 +19,13 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import parse_fingerprint
 from aurora_mysql.sql.parse.statement_kinds import MAX_KEYWORD_LENGTH, QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, STORED_VALUE, Statement, split
+from aurora_mysql.sql.parse.tokens.statement import (
+    PARAMETERIZED_STATEMENTS,
+    STORED_VALUE,
+    Statement,
+    join_with_hints,
+    split,
+)
 from aurora_mysql.sql.statements.dispatch.hex_literals import restore_hex_literals
 from aurora_mysql.sql.statements.dispatch.session_rewrites import (
     apply_auto_is_null,
@@ -72,6 +79,8 @@ def _parse(shape: Fingerprint, text: str, plan_ctx: PlanContext) -> exp.Expressi
     tree, pinned = parse_fingerprint(shape, text)
     plan_ctx.pinned_params |= pinned
     plan_ctx.placeholders = shape.placeholders
+    if "/*+" in shape.key:
+        resolve_hints(tree, plan_ctx)
     if shape.hex_params:
         restore_hex_literals(tree, shape.hex_params, plan_ctx)
     return plan_ctx.track_temporary(tree)
@@ -113,7 +122,7 @@ def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
         return plan_describe(TokenCursor.from_sql(statement.text), plan_ctx)
     if form not in ("TRADITIONAL", "TREE", "JSON"):
         raise mysql_error(1791, form)
-    inner = split(" ".join(statement.tokens[at:]))[0]
+    inner = split(join_with_hints(statement.tokens[at:]))[0]
     shape = parameterize(inner)
     plan_ctx.params = shape.params
     if words[at] not in QUERY_TYPES:

@@ -1,0 +1,137 @@
+"""Resolves the optimizer hints about indexes and join orders.
+
+The results go into the meta of table nodes, so they also reach the queries that are derived from a statement.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from graphlib import CycleError, TopologicalSorter
+from itertools import pairwise, product
+
+from sqlglot import exp
+
+from aurora_mysql.sql.bind.index_hints import INDEX_RULES, find_table
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.hints import COMMENT, FIXED_ORDER, INDEX_PURPOSES, PlanHint, parse_plan_hints
+from aurora_mysql.sql.parse.joins import list_tables
+
+#: A key in the meta of a block's first table, for `Join.hinted_order`.
+JOIN_ORDER = "join_order"
+
+
+@dataclass
+class _Block:
+    """`taken` has the names of the block's accepted hints, and `indexes` what those of each table and purpose name."""
+
+    name: str
+    source: exp.Expression | None
+    tables: dict[str, exp.Expression]
+    taken: set[str] = field(default_factory=set)
+    indexes: dict[str, dict[str, set[str]]] = field(default_factory=dict)
+
+
+def resolve_hints(tree: exp.Expression, plan_ctx: PlanContext) -> None:
+    """Annotate the tables of a statement, and set `plan_ctx.hint_warnings`."""
+    nodes = list(tree.find_all(exp.Select, exp.Update, exp.Delete, bfs=False))
+    blocks = [_describe_block(node, number) for number, node in enumerate(nodes, 1)]
+    resolver = _Resolver(plan_ctx, {block.name: block for block in blocks})
+    # A hint may use the name of a block within its own.
+    for node, block in sorted(zip(nodes, blocks, strict=True), key=lambda pair: -pair[0].depth):
+        for hint in parse_plan_hints(node.meta.get(COMMENT, "")):
+            resolver.add(hint, block)
+    plan_ctx.hint_warnings = tuple(resolver.warnings)
+
+
+def _describe_block(node: exp.Expression, number: int) -> _Block:
+    source = node.args["using"][0] if node.args.get("using") else (node.args.get("from_") or node).this
+    factors = [] if source is None else [source, *(join.this for join in node.args.get("joins") or ())]
+    tables = {table.alias_or_name.lower(): table for factor in factors for table in list_tables(factor)}
+    return _Block(f"select#{number}", source, tables)
+
+
+def _quote(*names: str) -> str:
+    return "@".join(f"`{name}`" for name in names if name)
+
+
+@dataclass
+class _Resolver:
+    plan_ctx: PlanContext
+    blocks: dict[str, _Block]
+    warnings: list[tuple[int, str]] = field(default_factory=list)
+
+    def add(self, hint: PlanHint, own: _Block) -> None:
+        purpose = INDEX_PURPOSES.get(hint.name.removeprefix("NO_"))
+        name = hint.block or ("" if purpose is None else hint.references[0][1])
+        if (block := self.blocks.get(name.lower()) if name else own) is None:
+            self.warnings.append((3127, f"Query block name `{name}` is not found for {hint.name} hint"))
+        elif purpose is not None:
+            self._add_indexes(hint, block, purpose)
+        elif hint.name != "QB_NAME":
+            self._add_order(hint, block)
+        elif (name := hint.references[0][0]).lower() in self.blocks or not block.name.startswith("select#"):
+            self._warn_conflict(hint, _quote(name))
+        else:
+            block.name, self.blocks[name.lower()] = name, block
+
+    def _add_indexes(self, hint: PlanHint, block: _Block, purpose: str) -> None:
+        alias, *names = (name for name, _ in hint.references)
+        argument = f"{_quote(*hint.references[0])} {','.join(f' `{name}`' for name in names)}"
+        given, earlier = {name.lower() for name in names}, block.indexes.setdefault(alias.lower(), {})
+        if hint.name == "INDEX_MERGE" and len(names) == 1:
+            self.warnings.append((3614, f"Invalid number of arguments for hint {hint.name}({argument})"))
+            return
+        related = [one for other, one in earlier.items() if "" in (purpose, other) and "MERGE" not in (purpose, other)]
+        if purpose in earlier or any(not given or given & one for one in related):
+            self._warn_conflict(hint, argument)
+            return
+        earlier[purpose], node = given, block.tables.get(alias.lower())
+        table = find_table(node, self.plan_ctx)
+        known = set() if table is None else {index.name.lower() for index in table.indexes}
+        if node is None:
+            self._warn_unresolved(hint, _quote(alias, block.name))
+        else:
+            verb = "IGNORE" if hint.name.startswith("NO_") else "FORCE"
+            node.meta.setdefault(INDEX_RULES, []).append((verb, purpose, given & known or known))
+        for name in (name for name in names if name.lower() not in known):
+            self._warn_unresolved(hint, f"{_quote(alias, block.name)} `{name}`")
+
+    def _add_order(self, hint: PlanHint, block: _Block) -> None:
+        is_fixed = hint.name == "JOIN_FIXED_ORDER"
+        if block.taken if is_fixed else block.taken & {"JOIN_FIXED_ORDER", hint.name} - {"JOIN_ORDER"}:
+            self._warn_conflict(hint, " " + ",".join(_quote(*one) for one in hint.references))
+            return
+        block.taken.add(hint.name)
+        aliases = []
+        for alias, name in hint.references:
+            owner = self.blocks.get(name.lower()) if name else block
+            if owner is None or alias.lower() not in owner.tables:
+                self._warn_unresolved(hint, _quote(alias, name))
+                return
+            aliases += [alias.lower()] if owner is block else []
+        if block.source is None:
+            return
+        meta, others = block.source.meta, [alias for alias in block.tables if alias not in aliases]
+        ends = {"JOIN_PREFIX": product(aliases[-1:], others), "JOIN_SUFFIX": product(others, aliases[:1])}
+        pairs = {*meta.get(JOIN_ORDER, ()), *pairwise(aliases), *ends.get(hint.name, ())}
+        if is_fixed:
+            meta[FIXED_ORDER] = True
+        elif not _has_cycle(pairs):  # MySQL ignores such a hint without a warning
+            meta[JOIN_ORDER] = tuple(pairs)
+
+    def _warn_conflict(self, hint: PlanHint, argument: str) -> None:
+        self.warnings.append((3126, f"Hint {hint.name}({argument}) is ignored as conflicting/duplicated"))
+
+    def _warn_unresolved(self, hint: PlanHint, name: str) -> None:
+        self.warnings.append((3128, f"Unresolved name {name} for {hint.name} hint"))
+
+
+def _has_cycle(pairs: set[tuple[str, str]]) -> bool:
+    sorter = TopologicalSorter[str]()
+    for earlier, later in pairs:
+        sorter.add(later, earlier)
+    try:
+        sorter.prepare()
+    except CycleError:
+        return True
+    return False
