@@ -609,7 +609,7 @@ class Program:
         functions: Sequence[Callable[..., Any] | None],
     ) -> None: ...
     def should_skip(self) -> bool:
-        """Return True if the recent executions have read too many rows, so that this one would probably do so too."""
+        """Return True if the recent executions have given up late, so that this one would probably do so too."""
 
 class Execution:
     """Runs a query's program. `tables` has each of its tables with an LSN, or None for one that isn't readable."""
@@ -618,6 +618,8 @@ class Execution:
     has_new_locks: bool
     #: The last step has declined because it has joined the queue of a lock.
     is_queued: bool
+    #: DuckDB is estimated to be faster, but `set_work_limit` has overridden the budget.
+    prefers_duckdb: bool
 
     def __init__(
         self,
@@ -628,11 +630,27 @@ class Execution:
         max_string_bytes: int,
         skips_locks: bool,
     ) -> None: ...
-    def step(self, transaction: Transaction | None) -> list[_Row] | tuple[int | None, _Row] | str:
+    def step(
+        self, transaction: Transaction | None, is_on_worker: bool = False
+    ) -> list[_Row] | tuple[int | None, _Row] | str | None:
         """Run on, and return the rows, a request's number and arguments, or why it declined. Raises StoreError.
 
-        A request without a number only lets other sessions run.
+        A request without a number only lets other sessions run. None means that a batch of packets is ready. A step on
+        a worker thread is longer, and releases the GIL.
         """
+
+    def encode_with(self, encoder: PacketEncoder, is_binary: bool, is_streamed: bool) -> None:
+        """Return all but small results as packets. Only if it `is_streamed` may the execution decline after a batch."""
+
+    def start_budget(self) -> None:
+        """Replace the fixed limit on work with a comparison to DuckDB's cost. Call this after `encode_with`."""
+
+    def take_packets(self) -> tuple[bytearray, bytes]:
+        """Return the fields of `EncodedRows` for the batch that is ready."""
+
+    @property
+    def is_finished(self) -> bool:
+        """The last step has returned the rows, or the last batch."""
 
     def answer(self, rows: Sequence[tuple[Any, ...]], work: int) -> None:
         """Answer the last request, whose cost counts as `work`. A value is one row with one column."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -69,6 +70,17 @@ class EncodedRows:
     def __len__(self) -> int:
         return len(self.bounds) // 8 - 1
 
+    def skip(self, count: int) -> EncodedRows:
+        """Return the rows that follow the first `count`."""
+        if not count:
+            return self
+        bounds = struct.unpack_from(f"<{len(self) - count + 1}q", self.bounds, 8 * count)
+        return EncodedRows(self.data[bounds[0] :], struct.pack(f"<{len(bounds)}q", *[at - bounds[0] for at in bounds]))
+
+
+#: A part of a streamed result.
+Batch = EncodedRows | Sequence[Sequence[Value]]
+
 
 def make_batch_encoder(columns: Sequence[ResultColumn], *, is_binary: bool) -> Callable[[Any], EncodedRows]:
     """Return a function that encodes an Arrow batch from DuckDB."""
@@ -105,8 +117,10 @@ class EncodedResult:
     """A result set of wire-encoded rows, returned only if :attr:`SessionContext.wire_format` is set."""
 
     columns: list[ResultColumn]
-    rows: EncodedRows | AsyncIterator[EncodedRows]
+    rows: EncodedRows | AsyncIterator[Batch]
     warnings: int = 0
+    #: Plans the statement again and runs it in the given transaction, for a stream whose plan can't finish.
+    rerun: Callable[[Any], Awaitable[Result]] | None = None
 
 
 @dataclass(slots=True)

@@ -23,6 +23,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.context.variables.variable_values import validate_value
 from aurora_mysql.sql.result import (
+    Batch,
     EncodedResult,
     EncodedRows,
     LocalInfile,
@@ -44,7 +45,7 @@ def _result_status_flags(result: Result) -> int:
     return constants.STATUS_PS_OUT_PARAMS | constants.STATUS_MORE_RESULTS if isinstance(result, OutParameters) else 0
 
 
-def _rows_per_chunk(result: ResultSet) -> int:
+def _rows_per_chunk(result: ResultSet | EncodedResult) -> int:
     return min(ROWS_PER_CHUNK, _VALUES_PER_CHUNK // (len(result.columns) + 1) + 1)
 
 
@@ -188,7 +189,9 @@ class ResponseWriter:
         connection.sequence = connection.sequence + 1 & 0xFF
         return data
 
-    def _encode(self, result: ResultSet, rows: Sequence[Sequence[Any]], out: list[Buffer], *, binary: bool) -> None:
+    def _encode(
+        self, result: ResultSet | EncodedResult, rows: Sequence[Sequence[Any]], out: list[Buffer], *, binary: bool
+    ) -> None:
         connection = self.connection
         data, connection.sequence = self._get_encoder(result).encode_rows(rows, connection.sequence, binary=binary)
         out.append(data)
@@ -234,13 +237,11 @@ class ResponseWriter:
             await self.server.result_encoders.build_in_thread(result.columns, self.results_collation())
         out: list[Buffer] = [self.encode_header(result)]
         try:
-            if isinstance(result, EncodedResult):
-                await self._send_encoded(result, out)
-            elif isinstance(result.rows, Sequence):
-                await self.send_batches(result, result.rows, out, binary=binary)
-            else:
+            if isinstance(result.rows, AsyncIterator):
                 async for batch in result.rows:
                     await self.send_batches(result, batch, out, binary=binary)
+            else:
+                await self.send_batches(result, result.rows, out, binary=binary)
         except BaseException:
             # The encoded rows already have sequence numbers, so they must precede the ERR packet.
             self.connection.write(b"".join(out))
@@ -251,14 +252,7 @@ class ResponseWriter:
                 await close()
         return out
 
-    async def _send_encoded(self, result: EncodedResult, out: list[Buffer]) -> None:
-        if isinstance(result.rows, EncodedRows):
-            await self._send_packets(result, result.rows, out)
-            return
-        async for batch in result.rows:
-            await self._send_packets(result, batch, out)
-
-    async def _send_packets(self, result: EncodedResult, rows: EncodedRows, out: list[Buffer]) -> None:
+    async def _send_packets(self, result: ResultSet | EncodedResult, rows: EncodedRows, out: list[Buffer]) -> None:
         if self.ctx.kill_query:
             raise mysql_error(1317)
         connection = self.connection
@@ -271,7 +265,7 @@ class ResponseWriter:
         await connection.drain()
 
     async def send_batches(
-        self, result: ResultSet, rows: Sequence[Sequence[Any]], out: list[Buffer], *, binary: bool
+        self, result: ResultSet | EncodedResult, rows: Batch, out: list[Buffer], *, binary: bool
     ) -> None:
         """Encode `rows` into `out`, and flush `out` whenever it reaches CHUNK_BYTES.
 
@@ -279,6 +273,9 @@ class ResponseWriter:
             MySQLError: 1317 if the statement is killed.
             ConnectionError: the client disconnected.
         """
+        if isinstance(rows, EncodedRows):
+            await self._send_packets(result, rows, out)
+            return
         size = sum(map(len, out))
         step, time_slice = _rows_per_chunk(result), TimeSlice(self.ctx)
         for start in range(0, len(rows), step):
@@ -296,7 +293,7 @@ class ResponseWriter:
 
     async def send_binary(self, result: Result) -> None:
         """Send the result of a prepared statement in the binary protocol."""
-        if isinstance(result, ResultSet):
+        if isinstance(result, ResultSet | EncodedResult):
             rest = await self._send_rows(result, binary=True)
             rest.append(self._prepare_final_packet(result)(0))
             self.connection.write(b"".join(rest))

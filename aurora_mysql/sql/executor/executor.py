@@ -13,7 +13,6 @@ from typing import Any
 import duckdb
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
@@ -42,6 +41,7 @@ from aurora_mysql.sql.executor.native_statements import NativeStatements, Result
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.executor.session_operations import SessionOperations
+from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
@@ -230,6 +230,7 @@ class Executor(SessionOperations):
         _warn_about_forms(ctx, entry.warnings)
         try:
             result = await run_plan(self.services, ctx, entry.found.plan, params)
+            self._allow_rerun(ctx, result, statement)
             headings = entry.found.headings
             if not headings or not isinstance(result, ResultSet | EncodedResult):
                 return result
@@ -312,8 +313,8 @@ class Executor(SessionOperations):
         if ctx.warnings and keyword not in _KEEP_WARNINGS:
             ctx.clear_warnings()
         try:
-            limit_ms = _get_time_limit_ms(ctx, keyword, statement)
-            result = await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
+            limit_ms = get_time_limit_ms(ctx, keyword, statement)
+            result = await (run_within(self.services, ctx, limit_ms, work) if limit_ms else work)
         except (MySQLError, RecursionError) as failed:
             # Don't bind the error to a local: its traceback holds this frame, and the cycle would retain the statement.
             raise _record_error(ctx, failed) from None
@@ -338,14 +339,9 @@ class Executor(SessionOperations):
             result.warnings = warning_count
         return result
 
-    async def _run_within(self, ctx: SessionContext, limit_ms: int, work: Coroutine[Any, Any, Result]) -> Result:
-        self.services.status["Max_execution_time_set"] += 1
-        await ensure_task()
-        try:
-            async with asyncio.timeout(limit_ms / 1000) as ctx.time_limit:
-                return await work
-        finally:
-            ctx.time_limit = None
+    def _allow_rerun(self, ctx: SessionContext, result: Result, get_statement: Callable[[], Statement]) -> None:
+        if isinstance(result, EncodedResult):
+            result.rerun = lambda tx: self(ctx, get_statement(), tx)
 
     def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Coroutine[Any, Any, Result]:
         return self._run_hinted(ctx, statement) if statement.hints else self._plan_and_run(ctx, statement, text)
@@ -386,6 +382,7 @@ class Executor(SessionOperations):
                     raise
                 with using_wide_decimals(ctx, user_variables, warning_count):
                     return await self._plan_and_run(ctx, statement, None)
+            self._allow_rerun(ctx, result, lambda: statement)
             if text is not None and self.engine.catalog is catalog:
                 self._cache_text(environment, text, statement, cached, params, _new_shape(keyword, settings), warnings)
             if len(cached.headings) > _WIDE_RESULT_THRESHOLD:
@@ -449,10 +446,10 @@ class Executor(SessionOperations):
         """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
         if statement.type == "EXECUTE":
             source, bound = sql_prepare.bind_execute(ctx, statement)
-            limit_ms = 0 if ctx.programs else _get_time_limit_ms(ctx, bound.type, bound)
+            limit_ms = 0 if ctx.programs else get_time_limit_ms(ctx, bound.type, bound)
             with use_database_of(source, self.engine, ctx):
                 work = self._run(ctx, bound)
-                return await (self._run_within(ctx, limit_ms, work) if limit_ms else work)
+                return await (run_within(self.services, ctx, limit_ms, work) if limit_ms else work)
         if statement.type == "PREPARE":
             name, sql = sql_prepare.parse_prepare(ctx, statement)
             ctx.prepared_sql.pop(name, None)  # also if the new statement is invalid
@@ -462,15 +459,6 @@ class Executor(SessionOperations):
             return Ok(info="Statement prepared")
         sql_prepare.deallocate(ctx, statement)
         return Ok()
-
-
-def _get_time_limit_ms(ctx: SessionContext, keyword: str, statement: Statement | None) -> int:
-    """Return the time limit of a query from its hints or from max_execution_time, or 0 if it has none."""
-    if keyword not in ("SELECT", "WITH", "("):
-        return 0
-    hinted_ms = read_hints(statement).time_limit_ms if statement is not None and statement.hints else None
-    limit_ms: int = ctx.variables.get("max_execution_time", 0) if hinted_ms is None else hinted_ms
-    return limit_ms
 
 
 def _warn_about_forms(ctx: SessionContext, warnings: Sequence[FormWarning]) -> None:

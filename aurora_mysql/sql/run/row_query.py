@@ -4,15 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
 
+from aurora_mysql.core._native import PacketEncoder
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import Plan, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
-from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.run.row_runner import try_run
+from aurora_mysql.sql.result import EncodedResult, EncodedRows, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.run.row_runner import start_run, try_run
+from aurora_mysql.sql.run.row_stream import start_stream
 
 
 @dataclass
@@ -31,7 +35,7 @@ class RowQuery:
         return await self._try_run(ctx, tx, params) or await self.general.run(ctx, tx, params)
 
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        return await self._try_run(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
+        return await self._try_encode(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
 
     async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
         """Run the query for a caller that accepts columnar results."""
@@ -46,6 +50,33 @@ class RowQuery:
             return None
         ctx.found_rows = found.total
         return ResultSet(self.columns, found.rows)
+
+    @cached_property
+    def _encoder(self) -> PacketEncoder:
+        return PacketEncoder([column.value_format for column in self.columns or ()])
+
+    async def _try_encode(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result | None:
+        """Run the program up to its first batch of packets. A few rows are returned as values."""
+        assert tx is not None and self.columns is not None
+        if (run := await start_run(self.program, ctx, tx, params, encoder=self._encoder)) is None:
+            return None
+        is_streamed = False
+        try:
+            await run.advance()
+            if run.execution.is_finished:
+                ctx.found_rows = run.execution.found_rows
+            if not run.attempt.has_packets:
+                return ResultSet(self.columns, run.attempt.found.rows)
+            result = EncodedResult(self.columns, EncodedRows(*run.execution.take_packets()))
+            if is_streamed := not run.execution.is_finished:
+                start_stream(run, self.general, result)
+            return result
+        except RestartInDuckDB:
+            run.give_up()
+            return None
+        finally:
+            if not is_streamed:
+                run.close()
 
 
 def through_duckdb(plan: Plan) -> Plan:

@@ -1,4 +1,4 @@
-"""Runs a row program on the event loop: opens its tables, and answers its requests.
+"""Runs a row program: opens its tables, answers its requests, and moves a long execution to a worker thread.
 
 `try_run` returns None if DuckDB must run the query instead. The attempt has then left no warning behind.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.core._native import Execution
+from aurora_mysql.core._native import Execution, PacketEncoder
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
@@ -20,7 +20,7 @@ from aurora_mysql.errors import unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, WAITING_WORK, Attempt, Found
+from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, Attempt, Found
 from aurora_mysql.sql.lower.rows.program import RowProgram, TableUse
 from aurora_mysql.sql.result import Value
 
@@ -28,6 +28,96 @@ from aurora_mysql.sql.result import Value
 MAX_SCANNED_ROWS = 3000
 #: A query with an inverted index may do this much work, which is enough for about 100,000 short rows.
 _MAX_TERM_WORK = 30_000_000
+
+
+class RowRun:
+    """An execution without locks, which the caller must close.
+
+    It starts on the event loop. After a pause it continues on a worker thread, in steps of some milliseconds, between
+    which KILL and a time limit can end it. A read view meanwhile keeps the row store from forgetting its snapshot.
+    """
+
+    def __init__(self, program: RowProgram, attempt: Attempt, tx: Transaction, *, stored_tables: int) -> None:
+        self.program, self.attempt, self.execution = program, attempt, attempt.execution
+        self.ctx, self.tx, self._stored_tables = attempt.run.ctx, tx, stored_tables
+        self._start_lsn, self._warning_count = tx.engine.visible_lsn, len(self.ctx.warnings)
+        self._fetched, self._owns_view, self._held_view = 0, False, tx.holds_view
+
+    async def advance(self) -> None:
+        """Run until the attempt has found all rows, or has a batch of packets. Raises RestartInDuckDB."""
+        attempt, tx, time_slice = self.attempt, self.tx, TimeSlice(self.ctx)
+        request = await attempt.step_on_worker() if attempt.has_packets else attempt.step()
+        if self._stored_tables and not self.execution.is_finished and not tx.snapshot_lsn:
+            tx.handle.open_view()
+            self._owns_view = True
+        while request is not None:
+            target, arguments = request
+            if target is PAUSE:
+                request = await attempt.step_on_worker()
+                continue
+            if isinstance(target, Table):
+                row, self._fetched = await read_row(tx, target, arguments), self._fetched + 1
+                rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
+                self.execution.answer(rows, CALL_WORK if target.temporary else WAITING_WORK)
+            else:
+                assert isinstance(target, PythonFunction)
+                await attempt.call(target, arguments)
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            request = attempt.step()
+        # A program that fetches rows has halted before its first batch, so it needs only one check.
+        fetched, self._fetched = self._fetched, 0
+        if fetched and fetched + self._stored_tables > 1 and may_have_mixed_states(tx, self._start_lsn):
+            raise RestartInDuckDB
+
+    def give_up(self) -> None:
+        """Remove the warnings, and record why DuckDB runs the query."""
+        del self.ctx.warnings[self._warning_count :]
+        note_duckdb_reason(self.ctx, self.attempt.reason)
+
+    def share_view(self) -> None:
+        """Make DuckDB's queries read the state that this execution has read, until it is closed."""
+        self.tx.holds_view |= self._owns_view
+
+    def close(self) -> None:
+        if self._owns_view:
+            self._owns_view, self.tx.holds_view = False, self._held_view
+            self.tx.handle.end_view()
+            self.tx.engine.read_views.release_ended((self.tx.id,))
+
+
+async def start_run(
+    program: RowProgram,
+    ctx: SessionContext,
+    tx: Transaction,
+    params: Sequence[Value],
+    *,
+    latest: bool = False,
+    encoder: PacketEncoder | None = None,
+) -> RowRun | None:
+    """Open the tables of a program, or return None if DuckDB must run it. Advance the run before any other wait."""
+    has_terms = any([use.has_terms for use in program.tables])
+    if not has_terms and program.native.should_skip():
+        note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
+        return None
+    views: list[TableView | None] = []
+    for use in program.tables:
+        views.append(await open_for_program(tx, use, latest=latest))
+        if views[-1] is None and (latest or not use.is_fetched):
+            return None
+    # DuckDB may have to finish a stream, so both executors must use the statement's time.
+    run, lsn = Run(ctx, tx, params), tx.engine.visible_lsn
+    attempt = Attempt(program, run, list_literals(params), views, lsn, has_own_clock=encoder is None)
+    # A table may have left the row store while a later one was loaded.
+    stored_tables = sum([view is not None and view.stored.readable is not None for view in views])
+    has_budget = 0 < stored_tables == len(views) and not has_terms
+    if encoder is not None:
+        attempt.execution.encode_with(encoder, ctx.wire_format == "binary", has_budget and program.is_repeatable)
+    if has_budget:
+        attempt.execution.start_budget()
+    elif has_terms:
+        attempt.execution.set_work_limit(_MAX_TERM_WORK)
+    return RowRun(program, attempt, tx, stored_tables=stored_tables)
 
 
 async def try_run(
@@ -40,45 +130,18 @@ async def try_run(
     observe: Callable[[Execution], None] | None = None,
 ) -> Found | None:
     """Run a program as a plain read, or with `latest` on the newest rows. `observe` gets the new execution."""
-    if program is None:
+    if program is None or (run := await start_run(program, ctx, tx, params, latest=latest)) is None:
         return None
-    has_terms = any([use.has_terms for use in program.tables])
-    if not has_terms and program.native.should_skip():
-        note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
-        return None
-    views: list[TableView | None] = []
-    for use in program.tables:
-        views.append(await open_for_program(tx, use, latest=latest))
-        if views[-1] is None and (latest or not use.is_fetched):
-            return None
-    start_lsn, warning_count, fetched = tx.engine.visible_lsn, len(ctx.warnings), 0
-    attempt, time_slice = (
-        Attempt(program, Run(ctx, tx, params), list_literals(params), views, start_lsn),
-        TimeSlice(ctx),
-    )
-    if has_terms:
-        attempt.execution.set_work_limit(_MAX_TERM_WORK)
     if observe is not None:
-        observe(attempt.execution)
+        observe(run.execution)
     try:
-        while (request := attempt.step()) is not None:
-            target, arguments = request
-            if isinstance(target, Table):
-                row, fetched = await read_row(tx, target, arguments), fetched + 1
-                rows = () if row is None else duplicates_of(tx, target, arguments) or (row,)
-                attempt.execution.answer(rows, CALL_WORK if target.temporary else WAITING_WORK)
-            else:
-                assert isinstance(target, PythonFunction)
-                await attempt.call(target, arguments)
-            if time_slice.is_over():
-                await time_slice.yield_now()
-        if fetched + len(list(filter(None, views))) > 1 and fetched and may_have_mixed_states(tx, start_lsn):
-            raise RestartInDuckDB
+        await run.advance()
     except RestartInDuckDB:
-        del ctx.warnings[warning_count:]
-        note_duckdb_reason(ctx, attempt.reason)
+        run.give_up()
         return None
-    return attempt.found
+    finally:
+        run.close()
+    return run.attempt.found
 
 
 async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:

@@ -42,6 +42,11 @@ class Trace:
         if not self.is_complete:
             execution.set_work_limit(_SAMPLE_WORK)
 
+    @property
+    def prefers_duckdb(self) -> bool:
+        """The execution has estimated that DuckDB is faster."""
+        return self._execution is not None and self._execution.prefers_duckdb
+
     def finish(self) -> None:
         """Make the planner return the plans that have run, and fill `loops`."""
         labels, cursors = ([], []) if self._execution is None else self._execution.read_trace()

@@ -122,5 +122,6 @@ pub struct Written {
     pub info: String,
 }
 
-/// A plan declines if its response would be larger. Python streams such results at the client's pace.
-pub const MAX_RESPONSE_BYTES: usize = 256 << 10;
+/// A native session declines a larger response, which the event loop then streams at the client's pace. With its column
+/// definitions, a response of this size fits into a frame that a router relays natively.
+pub const MAX_RESPONSE_BYTES: usize = 960 << 10;

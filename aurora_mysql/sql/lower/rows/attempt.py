@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from aurora_mysql.core._native import Execution, StoreError
@@ -11,21 +12,23 @@ from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import TableView
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram
 from aurora_mysql.sql.result import Value
 
-#: What a request counts towards the executor's limit of 400,000 units of work. One that may wait queries DuckDB.
+#: What a request counts in the executor's units of work. One that may wait queries DuckDB.
 CALL_WORK, WAITING_WORK = 200, 20_000
 #: A function of a longer string runs in a thread.
 _MAX_INLINE_CHARS = 4096
 #: Longer results of functions are left to Python, which compares them with max_allowed_packet.
 _MAX_STRING_BYTES = 1 << 20
 #: Stands for the request of a long execution to let other sessions run.
-_PAUSE = PythonFunction(lambda _: None, may_wait=True)
+PAUSE = PythonFunction(lambda _: None, may_wait=True)
 _REASONS = {"many_rows": DuckDbReason.MANY_ROWS, "not_in_row_store": DuckDbReason.NOT_IN_ROW_STORE}
+_Outcome = list[Row] | tuple[int | None, Row] | str | StoreError | None
 
 
 class Found(NamedTuple):
@@ -54,7 +57,7 @@ class Attempt:
     Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
     """
 
-    __slots__ = ("_program", "_views", "declined", "execution", "found", "reason", "run")
+    __slots__ = ("_first_table", "_program", "_views", "declined", "execution", "found", "has_packets", "reason", "run")
 
     found: Found
 
@@ -71,7 +74,10 @@ class Attempt:
         self._program, self.run, self._views, self.reason = program, run, views, DuckDbReason.VALUE
         #: The core's reason for ending the execution early.
         self.declined = ""
+        #: The rows come as batches of packets, instead of being `found`.
+        self.has_packets = False
         tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
+        self._first_table = next(filter(None, tables), (None,))[0]
         uses_real_time = has_own_clock and not run.ctx.variables.get("timestamp")
         is_reader = run.tx is not None and not run.tx.engine.is_writer
         self.execution = Execution(
@@ -89,7 +95,7 @@ class Attempt:
 
     async def call(self, function: PythonFunction, arguments: Row) -> None:
         """Answer the request for a function."""
-        if function is _PAUSE:
+        if function is PAUSE:
             await TimeSlice(self.run.ctx).yield_now()
         elif function.may_wait:
             self.answer(await function.call(self.run, *arguments), WAITING_WORK)
@@ -100,14 +106,40 @@ class Attempt:
 
     def step(self) -> tuple[Requested, Row] | None:
         """Continue. Return the next request, or None once the rows are `found`. Raises RestartInDuckDB."""
+        return self._interpret(self._step_native(is_on_worker=False))
+
+    async def step_on_worker(self) -> tuple[Requested, Row] | None:
+        """Do a longer step on a worker thread. Raises 1317 too. After a cancellation, the thread ends its step."""
+        ctx, tx = self.run.ctx, self.run.tx
+        assert tx is not None
+        slot = await tx.engine.admission.enter(ctx, expects_long=False)
+        try:
+            step = partial(self._step_native, is_on_worker=True)
+            outcome = await asyncio.get_running_loop().run_in_executor(tx.engine.executor, step)
+        finally:
+            tx.engine.admission.leave(slot)
+        if ctx.kill_query:
+            raise mysql_error(1317)
+        return self._interpret(outcome)
+
+    def _step_native(self, *, is_on_worker: bool) -> _Outcome:
         tx = self.run.tx
         try:
-            outcome = self.execution.step(None if tx is None else tx.handle)
+            return self.execution.step(None if tx is None else tx.handle, is_on_worker)
         except StoreError as error:
-            next(filter(None, self._views)).stored.report_failure(error)
+            return error
+
+    def _interpret(self, outcome: _Outcome) -> tuple[Requested, Row] | None:
+        if isinstance(outcome, StoreError):
+            # The store that has failed may have been replaced since the execution began.
+            if (view := next(filter(None, self._views))).stored.readable is self._first_table:
+                view.stored.report_failure(outcome)
             outcome = "not_in_row_store"
+        if outcome is None:
+            self.has_packets = True
+            return None
         if isinstance(outcome, tuple):
-            return _PAUSE if outcome[0] is None else self._program.calls[outcome[0]], outcome[1]
+            return PAUSE if outcome[0] is None else self._program.calls[outcome[0]], outcome[1]
         if isinstance(outcome, str):
             self.declined, self.reason = outcome, _REASONS.get(outcome, DuckDbReason.VALUE)
             raise RestartInDuckDB

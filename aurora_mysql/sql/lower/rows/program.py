@@ -55,6 +55,7 @@ class RowProgram:
     Attributes:
         needs_python: every execution requests more than a pure function, so the core can't run the program alone.
         text_results: the positions of a query's strings, which may be formatted DECIMALs.
+        is_repeatable: DuckDB returns the same rows in the same order, so rows can be sent before the program halts.
     """
 
     native: _native.Program
@@ -63,6 +64,7 @@ class RowProgram:
     needs_python: bool
     size_bytes: int
     text_results: frozenset[int] = frozenset()
+    is_repeatable: bool = False
 
     def __sizeof__(self) -> int:
         return self.size_bytes

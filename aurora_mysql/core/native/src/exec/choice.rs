@@ -99,6 +99,11 @@ pub struct Choices {
 }
 
 impl Choices {
+    /// Returns the value of `State::rows_read` up to which no running candidate is abandoned.
+    pub fn find_next_review(&self) -> usize {
+        self.trials.iter().map(|trial| trial.next_review).min().unwrap_or(usize::MAX)
+    }
+
     pub fn is_dry_run(&self) -> bool {
         self.trials.iter().any(|trial| trial.earlier_work.is_some())
     }

@@ -6,7 +6,7 @@ use super::access::StoredRow;
 use super::candidates::Step;
 use super::machine::{Cursor, Execution};
 use super::page::{Page, Progress};
-use super::plan::{CursorId, Index, Search};
+use super::plan::{CursorId, Index, Needed, Search};
 use crate::context::{Attempt, Declined, TableSnapshot};
 use crate::store::scan::KeyRange;
 use crate::value::Value;
@@ -16,6 +16,8 @@ const MAX_PAGE_ROWS: usize = 256;
 const PAGE_GROWTH: usize = 2;
 /// A union keeps and sorts each key.
 const UNION_KEY_WORK: usize = 15;
+/// Of more ranges, an estimate counts only a sample.
+const MAX_COUNTED_RANGES: usize = 32;
 
 /// The position in a search.
 #[derive(Default)]
@@ -39,6 +41,30 @@ struct Unread {
 impl<'a> TableCursor<'a> {
     pub fn of_data(rows: &[&'a [u8]], arena: &'a Bump) -> Self {
         Self { rows: arena.alloc_slice_fill_iter(rows.iter().map(|data| StoredRow { key: &[], data })), rest: None }
+    }
+
+    pub fn count_buffered(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// Returns false if the cursor skips entries, so that their number says nothing about its cost.
+    pub fn is_countable(&self) -> bool {
+        self.rest.as_ref().is_none_or(|(search, _)| search.reading.needed == Needed::All)
+    }
+
+    /// Estimates the entries that follow the current page. The count may stop at `limit`.
+    pub fn count_unread(&self, limit: usize) -> crate::error::Result<usize> {
+        let Some((search, unread)) = &self.rest else { return Ok(0) };
+        let Unread { snapshot: TableSnapshot { store, table, .. }, ranges, .. } = &**unread;
+        let (stride, mut count) = (ranges.len().div_ceil(MAX_COUNTED_RANGES).max(1), 0);
+        for range in ranges.iter().step_by(stride) {
+            let wanted = (limit - count).div_ceil(stride);
+            count += stride * store.count_entries(table, search.scans[0].index.number, range, wanted)?.unwrap_or(0);
+            if count >= limit {
+                break;
+            }
+        }
+        Ok(count)
     }
 
     /// Moves the rest of the page to another arena. `find` returns the cursor's search with that arena's lifetime.
@@ -84,7 +110,13 @@ impl<'a> Execution<'a, '_> {
         }
         let mut cursor = std::mem::take(&mut self.state.cursors[at]);
         let step = match &mut cursor {
-            Cursor::Table(cursor) => self.refill(cursor).map(|()| Step::Unfinished),
+            Cursor::Table(cursor) => {
+                let earlier_work = self.state.work;
+                self.refill(cursor).map(|counted| {
+                    self.state.loops[at].record_page(counted, self.state.work - earlier_work);
+                    Step::Unfinished
+                })
+            }
             Cursor::Locking(cursor) => self.next_locked(cursor).map(Step::Done),
             Cursor::Candidates(cursor) => self.next_candidate(cursor),
             _ => Err(Declined::Value),
@@ -93,11 +125,11 @@ impl<'a> Execution<'a, '_> {
         step
     }
 
-    /// Reads the next page, which may have no row.
-    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<()> {
+    /// Reads the next page, which may have no row. Returns the number of entries that it has only counted.
+    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<usize> {
         let (search, unread) = cursor.rest.as_mut().ok_or(Declined::Value)?;
         if !unread.united.is_empty() {
-            return self.unite_keys(search, unread);
+            return self.unite_keys(search, unread).map(|()| 0);
         }
         let index = match &search.scans[..] {
             [scan] => &scan.index,
@@ -119,7 +151,7 @@ impl<'a> Execution<'a, '_> {
         if ranges.is_empty() {
             cursor.rest = None;
         }
-        Ok(())
+        Ok(page.counted)
     }
 
     /// Finds some primary keys of a union, without their rows. After the last one, it sorts them.

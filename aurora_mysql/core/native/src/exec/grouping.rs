@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bumpalo::Bump;
 
 use super::buffer::KEY_WORK;
+use super::compaction::{copy_value, measure_key};
 use super::compare::{ascending, compare, encode_key};
 use super::decimal::Decimal;
 use super::machine::State;
@@ -84,6 +85,30 @@ impl<'a> Accumulator<'a> {
             _ => return None,
         };
         Some(work)
+    }
+
+    pub fn count_bytes(&self) -> usize {
+        let total_bytes = match &self.total {
+            Total::First(value, key) => value.count_bytes() + key.count_bytes(),
+            Total::Texts(texts) => texts.iter().map(|(key, text)| measure_key(key) + text.len()).sum(),
+            _ => 0,
+        };
+        size_of::<Self>() + total_bytes + self.seen.iter().map(measure_key).sum::<usize>()
+    }
+
+    pub fn relocate(self, arena: &Bump) -> Accumulator<'_> {
+        let total = match self.total {
+            Total::Empty => Total::Empty,
+            Total::Exact(sum) => Total::Exact(sum),
+            Total::Double(sum) => Total::Double(sum),
+            Total::Bits(bits) => Total::Bits(bits),
+            Total::Moments(mean, squares) => Total::Moments(mean, squares),
+            Total::First(value, key) => Total::First(copy_value(value, arena), copy_value(key, arena)),
+            Total::Texts(texts) => {
+                Total::Texts(texts.into_iter().map(|(key, text)| (key, &*arena.alloc_slice_copy(text))).collect())
+            }
+        };
+        Accumulator { count: self.count, total, seen: self.seen }
     }
 
     pub fn finish(&self, function: &AggregateFunction, arena: &'a Bump) -> Option<Value<'a>> {

@@ -11,6 +11,7 @@ use bumpalo::Bump;
 use super::buffer::Buffer;
 use super::candidates::{CandidateCursor, Step};
 use super::choice::Choices;
+use super::cost::{Budget, LoopProgress};
 use super::cursor::TableCursor;
 use super::estimates::SearchChoices;
 use super::functions::{Environment, Zone};
@@ -29,7 +30,9 @@ use crate::panics::{contain, inject};
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
 
-/// A program that has exceeded `MAX_WORK` this often in a row is tried ever more rarely, up to the second number.
+/// Giving up after this much work is an overrun. The estimates miss some, for example in locking searches and recursion.
+const OVERRUN_WORK: usize = MAX_WORK / 4;
+/// A program with this many overruns in a row is tried ever more rarely, up to the second number.
 const MIN_BACKOFF: u32 = 4;
 const MAX_BACKOFF: u32 = 256;
 /// Text outside ASCII takes about this many units of work per byte to weigh.
@@ -51,7 +54,7 @@ pub struct Program {
     pub zone: Zone,
     /// For each number of a request, the function if it is pure.
     functions: Vec<Option<PureFunction>>,
-    /// The number of consecutive executions that exceeded `MAX_WORK`, or were skipped for that reason.
+    /// The number of consecutive executions that were overruns, or were skipped for that reason.
     overruns: AtomicU32,
 }
 
@@ -73,6 +76,17 @@ impl Program {
             collation: part.collation.map(|at| self.collations[at].clone()),
         };
         OrderedIndex { columns: parts.iter().map(describe).collect(), inverted: None }
+    }
+
+    pub fn record_success(&self) {
+        if self.overruns.load(Relaxed) > 0 {
+            self.overruns.store(0, Relaxed);
+        }
+    }
+
+    /// Records that an execution has left its many rows to DuckDB after this much work.
+    pub fn record_restart(&self, work: usize) {
+        self.overruns.fetch_add((work > OVERRUN_WORK).into(), Relaxed);
     }
 
     /// Returns true if an execution would probably be in vain, and counts it as skipped.
@@ -120,6 +134,8 @@ pub struct State<'a> {
     pub arena: &'a Bump,
     pub registers: &'a mut [Value<'a>],
     pub cursors: Vec<Cursor<'a>>,
+    /// The progress of each cursor.
+    pub(super) loops: &'a mut [LoopProgress],
     pub buffers: Vec<Buffer<'a>>,
     /// The snapshot of each table of the program, unless it is not in the row store.
     pub snapshots: Vec<Option<TableSnapshot>>,
@@ -129,26 +145,19 @@ pub struct State<'a> {
     pub searches: SearchChoices,
     /// How often the cursors have been asked for a row.
     pub rows_read: usize,
-    position: usize,
+    pub(super) position: usize,
     pub start_time_us: Option<i64>,
     pub work: usize,
     pub max_work: usize,
-    next_pause: usize,
-    on_failure: Option<Label>,
+    pub(super) next_pause: usize,
+    pub budget: Option<Budget>,
+    /// The result rows that have left their buffer as packets.
+    pub taken_rows: usize,
+    pub(super) on_failure: Option<Label>,
     /// Space for the collation key that is being computed.
-    key: Vec<u8>,
+    pub(super) key: Vec<u8>,
     /// The error with which the store has made the execution decline.
     pub failure: Option<Error>,
-}
-
-impl Drop for State<'_> {
-    fn drop(&mut self) {
-        if self.work > self.max_work {
-            self.program.overruns.fetch_add(1, Relaxed);
-        } else if self.program.overruns.load(Relaxed) > 0 {
-            self.program.overruns.store(0, Relaxed);
-        }
-    }
 }
 
 impl<'a> State<'a> {
@@ -163,6 +172,7 @@ impl<'a> State<'a> {
             arena,
             registers,
             cursors: std::iter::repeat_with(Cursor::default).take(code.cursor_count).collect(),
+            loops: arena.alloc_slice_fill_default(code.cursor_count),
             buffers: std::iter::repeat_with(Buffer::default).take(code.buffer_count).collect(),
             snapshots,
             supplied: None,
@@ -175,6 +185,8 @@ impl<'a> State<'a> {
             work: 0,
             max_work: MAX_WORK,
             next_pause: MAX_WORK,
+            budget: None,
+            taken_rows: 0,
             on_failure: None,
             key: Vec::new(),
             failure: None,
@@ -189,10 +201,14 @@ impl<'a> State<'a> {
         std::mem::take(&mut self.buffers[RESULT].rows)
     }
 
+    pub fn count_result_rows(&self) -> usize {
+        self.taken_rows + self.get_result().len()
+    }
+
     pub fn count_found_rows(&self) -> u64 {
         match self.program.code.found_rows.map(|register| self.registers[register]) {
             Some(Value::Int(count)) => count as u64,
-            _ => self.get_result().len() as u64,
+            _ => self.count_result_rows() as u64,
         }
     }
 
@@ -394,6 +410,7 @@ impl<'a> Execution<'a, '_> {
                 NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
                     Step::Done(Some(row)) => {
                         self.load(*first, *width, row.data);
+                        self.state.record_row(*cursor);
                         jump = self.count_read(*cursor)?;
                     }
                     Step::Done(None) => (jump, self.state.rows_read) = (Some(label), self.state.rows_read + 1),
@@ -460,6 +477,7 @@ impl<'a> Execution<'a, '_> {
     /// Opens a cursor, or returns the request for the rows of a table that is not in the row store.
     pub fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
         self.trace_seek(at, search)?;
+        self.state.loops[at] = LoopProgress::new(self.state.count_wanted(search));
         let opened = match &search.locking {
             Some(locking) => self.open_locking(search, locking)?.map(|cursor| Cursor::Locking(Box::new(cursor))),
             None if !search.inverted.is_empty() => Some(Cursor::Candidates(Box::new(self.open_inverted(search)?))),

@@ -1,4 +1,4 @@
-//! The row executor, which runs short statements over the row store.
+//! The row executor, which runs statements over the row store.
 //!
 //! It asks Python for what it can't compute, and so for every warning and error. A thread of the core can't ask, so it
 //! declines the statement, and the event loop runs the same program again.
@@ -7,7 +7,9 @@ mod access;
 mod buffer;
 mod candidates;
 mod choice;
+pub mod compaction;
 mod compare;
+pub mod cost;
 mod cursor;
 pub mod decimal;
 pub mod estimates;
@@ -27,7 +29,7 @@ pub use access::StoredRow;
 
 use crate::value::Value;
 
-/// Other sessions wait while a statement runs, so its work is limited. A unit is one instruction, or roughly 10 ns.
+/// The most work that a statement does at once while other sessions wait. A unit is one instruction, or roughly 10 ns.
 pub const MAX_WORK: usize = 400_000;
 const ROW_WORK: usize = 20;
 const SEARCH_WORK: usize = 70;

@@ -10,6 +10,7 @@ mod full_text;
 mod journal;
 mod literals;
 mod locks;
+mod packet_batch;
 mod paused_operation;
 mod plan;
 mod postgresql;

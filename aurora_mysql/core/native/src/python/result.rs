@@ -27,7 +27,7 @@ impl From<EncodeError> for PyErr {
 }
 
 #[pyclass(frozen)]
-pub struct PacketEncoder(Vec<Column>);
+pub struct PacketEncoder(pub Vec<Column>);
 
 #[pymethods]
 impl PacketEncoder {

@@ -10,6 +10,7 @@ use serde::Deserialize;
 use crate::collation::has_only_bytes_up_to;
 use crate::context::{Attempt, Declined, Outcome, Written, require};
 use crate::exec::Row;
+use crate::exec::cost::Consumer;
 use crate::exec::machine::{Execution, Program, State};
 use crate::exec::output::Output;
 use crate::panics::contain;
@@ -20,7 +21,7 @@ use crate::write::progress::{Progress, describe_update};
 use crate::write::{self, Input, Stop, Writer};
 
 /// A thread frees its arena if a statement made it larger than this.
-const MAX_IDLE_ARENA_BYTES: usize = 1 << 20;
+const MAX_IDLE_ARENA_BYTES: usize = 4 << 20;
 /// A locking program is left to Python if its rows change during this many passes.
 const MAX_PASSES: usize = 4;
 
@@ -96,8 +97,16 @@ pub fn find_rows<'a>(
         let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
         let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
         context.has_new_locks.set(false);
-        let request = Execution { state: &mut state, flags: context.flags, context: Some(context) }.run()?;
-        require(request.is_none(), Declined::Value)?;
+        if !program.code.is_locking {
+            state.start_budget(Consumer::Session);
+        }
+        while let Some(request) =
+            (Execution { state: &mut state, flags: context.flags, context: Some(context) }).run()?
+        {
+            require(request.call.is_none(), Declined::Value)?;
+            state.review()?;
+        }
+        program.record_success();
         let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
         let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
         if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {

@@ -82,6 +82,7 @@ class ExplainPlan:
             reason = None if self.query is None else await predict_duckdb_reason(self.query[0].program, ctx, tx)
             if self.query is not None and reason is None and not (self.analyze and self.form == "TREE"):
                 await _sample(self.query[0], self.query[2], ctx, tx, params)
+                reason = DuckDbReason.MANY_ROWS if self.query[2].prefers_duckdb else None
             if self.form == "TREE":
                 tree = await self._describe_tree(ctx, tx, params, uses_duckdb=reason is not None)
                 return ResultSet(self.columns, [("\n".join(part for part in (self.title, tree) if part) + "\n",)])
@@ -99,7 +100,7 @@ class ExplainPlan:
         steps = []
         if self.query is not None:
             # Tools such as Percona's check the index before the searches that make the row store load the table.
-            uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE)
+            uses_indexes = reason in (None, DuckDbReason.NOT_IN_ROW_STORE, DuckDbReason.MANY_ROWS)
             steps = StepLister(self.query[2].planner, uses_indexes=uses_indexes).list_steps(self.query[1])
             steps[0].extras += [] if reason is None else [f"Using DuckDB ({reason})"]
         if self.mark_write is not None:
