@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
+from functools import partial
 
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
@@ -18,16 +19,20 @@ _MAX_CANDIDATES, _MAX_SEARCHES = 8, 6
 
 #: Returns 0 for a plan that must read all its rows, and a higher number the sooner LIMIT ends it.
 EarlyStop = Callable[[BlockPlan], int]
+#: Returns True if a search of a loop needs no lookup of rows.
+IsCovering = Callable[[Loop, Search], bool]
 
 
-def list_candidates(planner: AccessPlanner, select: Select, rate_stop: EarlyStop) -> list[BlockPlan]:
+def list_candidates(
+    planner: AccessPlanner, select: Select, rate_stop: EarlyStop, is_covering: IsCovering
+) -> list[BlockPlan]:
     """Return plans that all begin with the same one-row loops. The first is the one that the rules prefer."""
     reference = planner.plan(select)
     start = reference.count_one_row_loops()
     if start == len(reference.loops.loops):
         return [reference]
     orders = [one for one in planner.list_join_orders(select) if _count_scans(one) <= _count_scans(reference)]
-    groups = [_list_variants(plan, start, rate_stop) for plan in (reference, *orders)]
+    groups = [_list_variants(plan, start, rate_stop, is_covering) for plan in (reference, *orders)]
     candidates = [group[at] for at in range(_MAX_CANDIDATES) for group in groups if at < len(group)]
     return candidates[:_MAX_CANDIDATES]
 
@@ -55,7 +60,7 @@ def _count_scans(plan: BlockPlan) -> int:
     return sum(loop.search is not None and not loop.search.is_restricted for _, loop in inner.list_reads())
 
 
-def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop) -> list[BlockPlan]:
+def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop, is_covering: IsCovering) -> list[BlockPlan]:
     """Return a plan for each search of the loop `start` that stops early or runs a subquery, and one for the rest."""
     loops, first = plan.loops.loops, plan.loops.loops[start]
     if first.search is None or not first.search.others:
@@ -68,13 +73,18 @@ def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop) -> list[Bl
 
     ratings = {one: rate_stop(use(one)) for one in (first.search, *first.search.others)}
     groups: dict[Search | None, list[Search]] = {}
-    for search in _drop_dominated(list(ratings.items())):
+    for search in _drop_dominated(list(ratings.items()), partial(is_covering, first)):
         groups.setdefault(search if ratings[search] or search.has_subquery else None, []).append(search)
     return [use(*searches) for searches in groups.values()]
 
 
-def _drop_dominated(rated: Sequence[tuple[Search, int]]) -> list[Search]:
-    """Drop each search for which another reads a subset of its rows, and stops as early. Of equals, keep the first."""
+def _drop_dominated(
+    rated: Sequence[tuple[Search, int]], is_preferred: Callable[[Search], bool] = lambda _: False
+) -> list[Search]:
+    """Drop each search for which another reads a subset of its rows, and stops as early.
+
+    Of equals, keep the first, unless it reads a secondary index and only a later one `is_preferred`.
+    """
     ranges = {search: list(_list_ranges(search)) for search, _ in rated}
 
     def dominates(one: tuple[Search, int], other: tuple[Search, int]) -> bool:
@@ -82,9 +92,16 @@ def _drop_dominated(rated: Sequence[tuple[Search, int]]) -> list[Search]:
             return False
         return all(any(narrow >= wide for wide in ranges[other[0]]) for narrow in ranges[one[0]])
 
+    def beats(earlier: tuple[Search, int], later: tuple[Search, int]) -> bool:
+        if not dominates(earlier, later):
+            return False
+        if earlier[0].index.is_primary or not dominates(later, earlier):
+            return True
+        return not is_preferred(later[0]) or is_preferred(earlier[0])
+
     kept: list[tuple[Search, int]] = []
     for one in rated:
-        if not any(dominates(other, one) for other in kept):
+        if not any(beats(other, one) for other in kept):
             kept = [*(other for other in kept if not dominates(one, other)), one]
     return [search for search, _ in kept[:_MAX_SEARCHES]]
 

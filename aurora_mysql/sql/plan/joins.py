@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource
+from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource, list_sources
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
 from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, resolve
 from aurora_mysql.sql.plan.merging import Flattener, Nest
@@ -155,6 +155,17 @@ def find_column(expr: Expr, merged: Merged) -> tuple[Source, int] | None:
     return (expr.source, expr.position) if isinstance(expr, ColumnRef) else None
 
 
+def find_key_column(key: Expr, merged: Merged) -> tuple[Source, int] | None:
+    """Return the column of a table whose index compares values as a sort key or an equality key does."""
+    collation = key.collation if isinstance(key, tree.CollationKey) else None
+    column = find_column(key.operands[0] if collation else key, merged)
+    if column is None or not isinstance(column[0], TableSource):
+        return None
+    return (
+        column if (column[0].table.columns[column[1]].type.collation or "binary") == (collation or "binary") else None
+    )
+
+
 def covers(order: Sequence[OrderTerm], values: Sequence[OrderTerm]) -> bool:
     """Return True if `order` has all of `values`, and so leaves no ties between rows that differ in them."""
     present = {find_column(term.value, {}) or term.value for term in order}
@@ -167,6 +178,8 @@ class CompiledPlans:
 
     plans: list[tuple[BlockPlan, int | None]] = field(default_factory=list)
     loops: dict[int, Loop] = field(default_factory=dict)
+    #: The searches whose indexes have all needed columns.
+    covering: set[Search] = field(default_factory=set)
 
 
 class AccessPlanner:
@@ -223,7 +236,7 @@ class AccessPlanner:
         extremes = []
         for aggregate in groups.aggregates:
             (value,) = aggregate.operands
-            if aggregate.function != "first" or find_column(value, {}) is None or value.type.kind == "string":
+            if aggregate.function != "first" or find_key_column(aggregate.order[0].key, {}) is None:
                 return None
             is_null = tree.Comparison(types.BOOL, (value, tree.Constant(types.NULL, value=None)), operator="<=>")
             where = (*select.where, tree.Call(types.BOOL, (is_null,), opcode={"logic": "not"}))
@@ -231,16 +244,27 @@ class AccessPlanner:
             first = Select(sources=select.sources, where=where, items=(value,), order=aggregate.order, limit=one)
             if not self.plan(first).count_sorted(first.order):
                 return None
+            extreme, (term,) = tree.Scalar(value.type, query=first), aggregate.order
+            if term.descends and isinstance(term.key, tree.CollationKey):
+                # Of several equal strings, MAX returns the first.
+                is_last = tree.Comparison(types.BOOL, (value, extreme), operator=">=", collation=term.key.collation)
+                first = replace(first, where=(is_last, *where), order=(term._replace(descends=False),))
             extremes.append(tree.Scalar(value.type, query=first))
-        others = replace(select, groups=None).list_later_expressions()
-        return None if any(_reads_rows(expr, select.sources) for expr in others) else extremes
+        return None if reads_ungrouped(select) else extremes
 
 
-def _reads_rows(expr: Expr, source: TableSource) -> bool:
-    """Return True unless `expr` clearly reads `source` only through aggregates."""
-    if isinstance(expr, ColumnRef | tree.Subquery | tree.WindowCall):
-        return not isinstance(expr, ColumnRef) or expr.source is source
-    return not isinstance(expr, tree.Aggregate) and any(_reads_rows(operand, source) for operand in expr.operands)
+def reads_ungrouped(select: Select, keys: Sequence[OrderTerm] = ()) -> bool:
+    """Return True unless the clauses after WHERE clearly read the block's tables only through aggregates and `keys`."""
+    sources, columns = set(list_sources(select.sources)), {find_column(term.value, {}) for term in keys}
+
+    def reads(expr: Expr) -> bool:
+        if isinstance(expr, ColumnRef):
+            return expr.source in sources and (expr.source, expr.position) not in columns
+        if isinstance(expr, tree.Subquery | tree.WindowCall):
+            return True
+        return not isinstance(expr, tree.Aggregate) and any(map(reads, expr.operands))
+
+    return any(map(reads, replace(select, input_order=()).list_later_expressions()))
 
 
 def _find_wanted_order(select: Select, merged: Merged) -> tuple[Sequence[OrderTerm], WantedOrder]:

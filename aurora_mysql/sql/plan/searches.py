@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice, product
+from typing import Literal
 
 from aurora_mysql.catalog.model import ColumnType, Table
 from aurora_mysql.sql.bound_tree.tree import Expr, TableSource
@@ -77,6 +78,9 @@ class Search:
     inverted: tuple[InvertedScan, ...] = ()
     #: The searches that the rules rank lower, but that may be better for some values.
     others: Sequence[Search] = ()
+    #: Entries that agree in this many columns form a run. See `distinct_keys.py`, and `Needed` in `exec/plan.rs`.
+    run_parts: int = 0
+    needed: Literal["All", "First", "Extremes"] = "All"
 
     def __post_init__(self) -> None:
         self.index, self.ranges = self.scans[0][0], list[Range]()

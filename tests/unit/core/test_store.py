@@ -1,10 +1,12 @@
 """Test the native store against a model, with concurrent flushes, and with a damaged or full file."""
 
+import gzip
 import os
 import random
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -215,3 +217,48 @@ def test_a_longer_index_serves_the_scans_of_one_that_is_not_built_yet(file):
         assert not filler.build()
         filler.finish()
     assert read_all(new, 1, index=4) == rows and store.memtable_bytes == 0
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_loads_and_builds_leave_no_outdated_entries(seed, file):
+    rng, (store, table), lsn = random.Random(seed), create(file), 0
+    initial = [(key, key % 3, "a") for key in range(60)]
+    model = {row[0]: row for row in initial}
+
+    def commit():
+        nonlocal lsn
+        for _ in range(rng.randrange(1, 5)):
+            lsn, (deleted, *keys) = lsn + 1, rng.sample(range(70), 6)
+            model.pop(deleted, None)
+            model.update({key: (key, rng.randrange(3), rng.choice("ab")) for key in keys})
+            table.apply([(deleted,)], [model[key] for key in keys], lsn, 0)
+            store.flush(rng.randint(max(lsn - 2, 0), lsn))
+
+    filler = table.begin_load()
+    for start in range(0, 60, 20):
+        load(table, initial[start : start + 20], filler)
+        commit()
+    filler.finish()
+    table.finish_load(lsn)
+    table = table.redefine((KINDS, 3, [], [*SCHEMA[3], [(2, None)]], []), [0, 1, 2], [1, 2, None], None, lsn)
+    filler = table.begin_build(lsn)
+    for step in (filler.build, filler.finish, lambda: store.flush(lsn)):
+        commit()
+        step()
+        assert all(read_all(table, lsn, index) == sorted(model.values()) for index in range(4))
+
+
+def test_outdated_entries_of_the_last_release_are_ignored_and_then_removed(file):
+    """Release 1cd772d's store wrote the file. During the load of rows 1 to 3, a commit deleted 1 and changed 2."""
+    file.write(gzip.decompress(Path(__file__).with_name("outdated_entries.gz").read_bytes()))
+    file.flush()
+    for is_pruned in (False, True):
+        store, position = Store(file, b"secret", 0, 1 << 30), None
+        table = store.open_table(store.read_saved()[1][0], SCHEMA)
+        assert table.has_exact_indexes == is_pruned
+        while True:
+            assert read_all(table, 1, index=1) == read_all(table, 1, index=2) == [(2, 9, "b"), (3, 3, "a")]
+            if (position := table.prune(position)) is None:
+                break
+        store.save("volume", [(table, b"")], False)
+        store.close()

@@ -81,3 +81,13 @@ def test_the_core_computes_the_keys_of_python(name: str) -> None:
         if is_storable or name != "latin1_swedish_ci":
             key = text_sort_key(text, name)
             assert collation.compute_sort_key(text) == (key.encode() if isinstance(key, str) else key), ascii(text)
+
+
+@pytest.mark.parametrize("name", list_distinct_collations())
+def test_texts_with_one_sort_key_are_equal_unless_they_are_ambiguous(name: str) -> None:
+    """Searches rely on this to count and skip entries without comparing their texts."""
+    collation, equality_keys = load_collation(name), dict[bytes, str]()
+    for text in [text + suffix for text in list_texts(name) for suffix in ("", "\u200b")]:
+        if not collation.is_ambiguous(text):
+            key = collation.compute_equality_key(text)
+            assert equality_keys.setdefault(collation.compute_sort_key(text), key) == key, text

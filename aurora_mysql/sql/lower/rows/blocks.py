@@ -13,8 +13,11 @@ from aurora_mysql.sql.lower.rows.choices import ChoiceCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
 from aurora_mysql.sql.plan.candidates import list_candidates
-from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order
-from aurora_mysql.sql.plan.joins import BlockPlan, Loops, covers
+from aurora_mysql.sql.plan.covering import find_covering, only_counts
+from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE, expand_order, resolve
+from aurora_mysql.sql.plan.distinct_keys import plan_runs
+from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops, covers
+from aurora_mysql.sql.plan.searches import Search
 
 #: Emits the instructions that run a body for each of some rows.
 Stage = Callable[[Body], None]
@@ -58,6 +61,8 @@ class BlockCompiler:
             last = self._add_counts(first, last)
         stops = last is not None and not select.counts_all_rows
         self._wanted = last if stops else None if select.offset or select.counts_all_rows else self._wanted
+        if counter is not None and first is not None and self._can_skip_offset():
+            self._loops.counted[self._plans[0].loops.loops[-1]] = counter, first
 
         def emit_row() -> None:
             with code.skippable() as next_row:
@@ -91,18 +96,35 @@ class BlockCompiler:
 
     def _list_plans(self, reference: BlockPlan) -> list[BlockPlan]:
         compiler, select, reads = self._compiler, self._select, list(reference.loops.list_reads())
+        if compiler.locks is None and (plan := plan_runs(select, reference, compiler.planner.dependencies)):
+            return [plan]
         if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source, _ in reads):
             return [reference]
         find_inputs = partial(compiler.planner.dependencies.find_all, merged=compiler.merged)
         if VOLATILE in find_inputs(reference.loops.list_expressions()):
             return [reference]
-        plans = list_candidates(compiler.planner, select, self._rate_stop)
+        plans = list_candidates(compiler.planner, select, self._rate_stop, self._is_covering)
         if any(lock.on_conflict == "Skip" or lock.only_matches for lock in (compiler.locks or {}).values()):
             # A sort would lock the rows beyond LIMIT, which other workers of a queue should get.
             plans = [one for one in plans if self._rate_stop(one) >= self._rate_stop(reference)] or [reference]
         kept = [term.value for term in (*self._first_order, *select.distinct)] + list(select.having and select.items)
         # The stages keep a volatile value in one register, and so can be compiled only once.
         return plans[:1] if self._code.length > _MAX_CHOICE_POSITION or VOLATILE in find_inputs(kept) else plans
+
+    def _is_covering(self, loop: Loop, search: Search) -> bool:
+        compiler, planner = self._compiler, self._compiler.planner
+        if compiler.locks is not None or len(search.scans) > 1 or search.inverted:
+            return False
+        used = [*self._select.list_later_expressions(), *planner.plan(self._select).loops.list_expressions()]
+        return find_covering(loop, search, used, planner.dependencies, compiler.merged) is not None
+
+    def _can_skip_offset(self) -> bool:
+        """Return True if the first rows of the innermost loop are those that OFFSET skips."""
+        select, (plan, *others) = self._select, self._plans
+        if others or not self._keeps_rows or select.having or select.distinct:
+            return False
+        is_sorted = plan.count_sorted(self._first_order) == len(self._first_order)
+        return is_sorted and plan.count_one_row_loops() == len(plan.loops.loops) - 1
 
     def _rate_stop(self, plan: BlockPlan) -> int:
         """Return 2 if LIMIT ends the loops of a plan, 1 if they must first complete a run of ties, and else 0."""
@@ -261,6 +283,10 @@ class BlockCompiler:
                 for number, aggregate in enumerate(described):
                     code.emit("Accumulate", buffer, number, aggregate)
 
+        counter = None
+        if len(self._plans) == 1 and only_counts(self._select, self._plans[0]):
+            counter = code.make_variable(0)
+            self._loops.counted[self._plans[0].loops.loops[-1]] = counter, None
         earlier(accumulate)
         if not groups.keys:
             code.emit("Group", buffer, [], [null] * len(self._live), len(aggregates))
@@ -269,7 +295,19 @@ class BlockCompiler:
         compiler.known.update(zip(aggregates, results, strict=True))
         compiler.columns.update({(self._select.block, at): register for at, register in enumerate(totals)})
         self._live += [*totals, *results]
-        self._replay(buffer, list(self._live), body)
+        self._replay(
+            buffer, list(self._live), body if counter is None else partial(self._add_counted, aggregates, counter, body)
+        )
+
+    def _add_counted(self, counts: Sequence[Aggregate], counter: Register, body: Body) -> None:
+        """Add the rows that the cursor has only counted to each COUNT."""
+        compiler, code = self._compiler, self._code
+        for count in dict.fromkeys(counts):
+            with code.skippable() as end:
+                if not isinstance(value := resolve(count.operands[0], compiler.merged), tree.ColumnRef):
+                    code.emit("JumpIf", "Null", compiler.compile(value), end)
+                code.emit("Copy", compiler.known[count], self._add_counts(compiler.known[count], counter))
+        body()
 
     # -- windows ------------------------------------------------------------------------------------------------------
 

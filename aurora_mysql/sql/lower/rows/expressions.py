@@ -6,6 +6,7 @@ import datetime as dt
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -285,8 +286,10 @@ class ExpressionCompiler(ABC):
             code.emit("Copy", result, code.add_constant(1))
             code.emit("Jump", end)
 
+        if isinstance(query := expr.query, Select) and not (query.having or query.order):
+            query = replace(query, items=())  # an index can then cover SELECT *
         with code.skippable() as end:
-            self.emit_query(expr.query, consume, wanted=1)
+            self.emit_query(query, consume, wanted=1)
         return result
 
     def _compile_scalar(self, expr: tree.Scalar) -> Register:

@@ -11,7 +11,14 @@ from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Expr, Query, Source, Ta
 from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
-from aurora_mysql.sql.lower.rows.searches import compile_search
+from aurora_mysql.sql.lower.rows.searches import Counted, compile_search, describe_reading
+from aurora_mysql.sql.plan.covering import (
+    find_covering,
+    is_anti_join,
+    list_implied,
+    list_null_rejections,
+    reads_entries,
+)
 from aurora_mysql.sql.plan.dependencies import STATE, VOLATILE
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.plan.searches import Search
@@ -26,13 +33,17 @@ class LoopCompiler:
     Attributes:
         live: the registers of the columns that `later` reads.
         filled: the derived tables that are computed before the loops.
+        counted: the loops whose first rows the block only counts.
     """
 
     def __init__(self, compiler: ExpressionCompiler, plans: Sequence[BlockPlan], later: Iterable[Expr]) -> None:
         self._compiler, self._code = compiler, compiler.code
+        later = list(later)
         kept = compiler.planner.dependencies.find_all(later, compiler.merged)
         evaluated = [one for plan in plans for one in plan.loops.list_expressions()]
         used = kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged)
+        self._evaluated = [*later, *evaluated]
+        self.counted: dict[Loop, Counted] = {}
         self._registers: dict[Source, list[Register]] = {}
         self.filled: dict[Source, Buffer] = {}
         for source, _ in plans[0].loops.list_reads():
@@ -65,6 +76,15 @@ class LoopCompiler:
             compiler.known[value] = compiler.compile(value)
         return [compile_search(compiler, source, one, wanted, len(self._registers[source])) for one in searches]
 
+    def _add_reading(self, loop: Loop, search: Search, described: Data) -> None:
+        planner, merged, (scan,) = self._compiler.planner, self._compiler.merged, described["scans"]
+        covering = find_covering(loop, search, self._evaluated, planner.dependencies, merged)
+        can_count = loop in self.counted and list_implied(loop, search, merged).issuperset(loop.filters)
+        described["reading"] = describe_reading(search, scan, covering, self.counted[loop] if can_count else None)
+        scan["ranges"][0]["skips_nulls"] = bool(list_null_rejections(loop, search, merged))
+        if planner.compiled is not None and covering is not None:
+            planner.compiled.covering.add(search)
+
     def _can_fill(self, source: DerivedSource, only_volatile: bool) -> bool:
         inputs = self._compiler.planner.dependencies.find_all([source.query], self._compiler.merged)
         if (only_volatile and VOLATILE not in inputs) or STATE in inputs or source in self.filled:
@@ -96,13 +116,18 @@ class LoopCompiler:
             compiler.is_repeated = was_repeated
 
         if loop.optional is not None:
-            self._emit_optional(loop.optional, emit_rest, wanted)
+            is_anti = compiler.locks is None and is_anti_join(loop, compiler.merged)
+            self._emit_optional(loop.optional, emit_rest, wanted, is_anti=is_anti)
         elif isinstance(loop.source, CurrentRow):
             emit_rest()
         elif isinstance(loop.source, TableSource) and cursor is not None:
             registers = self._registers[loop.source]
             with compiler.forgetting():
-                code.seek(cursor, self.compile_searches(loop.source, loop.searches, wanted))
+                searches = self.compile_searches(loop.source, loop.searches, wanted)
+            for search, described in zip(loop.searches, searches, strict=True):
+                if compiler.locks is None and reads_entries(search):
+                    self._add_reading(loop, search, described)
+            code.seek(cursor, searches)
             if compiler.planner.compiled is not None:
                 compiler.planner.compiled.loops[cursor] = loop
             with code.skippable() as end:
@@ -142,13 +167,17 @@ class LoopCompiler:
                 code.emit("Load", buffer, code.add_call(source.load), compiler.compile_all(source.arguments))
         return buffer
 
-    def _emit_optional(self, nest: Loops, body: Body, wanted: Register | None) -> None:
+    def _emit_optional(self, nest: Loops, body: Body, wanted: Register | None, *, is_anti: bool) -> None:
         """Emit the optional side of an outer join. Without a match, its row of NULLs jumps into the same body."""
         code, body_start = self._code, self._code.make_label()
         has_row, is_padded = code.make_variable(0), code.make_variable(0)
+        if is_anti and all(loop.search and loop.search.is_restricted for loop in nest.loops):
+            wanted = code.add_constant(1)
 
         def emit_match(end: int) -> None:
             code.emit("Copy", has_row, code.add_constant(1))
+            if is_anti:
+                code.emit("Jump", end)
             code.place(body_start)
             body()
             code.emit("JumpIf", "True", is_padded, end)

@@ -10,10 +10,14 @@ from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.lower.rows.assembler import Assembler, Data, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import SuppliedSearch, TableUse
+from aurora_mysql.sql.plan.covering import Covering
 from aurora_mysql.sql.plan.indexes import TableIndex, describe_indexes
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import InvertedScan, Range, Search
+
+#: A counter to which a cursor may add its first rows instead of returning them, and how many, unless all.
+Counted = tuple[Register, Register | None]
 
 
 def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, is_sorted: bool) -> Data:
@@ -95,7 +99,8 @@ def compile_search(
     code, is_fetched = compiler.code, is_key_lookup(search)
     scans = [_compile_scan(compiler, search.table, *scan) for scan in search.scans]
     inverted = [_compile_inverted(compiler, search.table, scan) for scan in search.inverted]
-    code.use_table(TableUse(search.table, not search.is_restricted and wanted is None, is_fetched, bool(inverted)))
+    is_scanned = not search.is_restricted and wanted is None and search.needed == "All"
+    code.use_table(TableUse(search.table, is_scanned, is_fetched, bool(inverted)))
     described = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
     if compiler.locks is not None:
         supplied = SuppliedSearch(search, width, is_fetched)
@@ -104,6 +109,27 @@ def compile_search(
         key = [choices["Values"][0] for choices in scans[0]["ranges"][0]["prefix"]]
         return {**described, "fetch": [code.add_call(search.table), key]}
     return described
+
+
+def describe_reading(search: Search, scan: Data, covering: Covering | None, counted: Counted | None) -> Data:
+    """Return what the cursor may leave out of the compiled `scan` of a search."""
+    columns: list[Data] = ["Unused"] * (1 + max(covering or (), default=-1))
+    run_parts = search.run_parts
+    for position, origin in (covering or {}).items():
+        part = search.index.positions.index(position)
+        if origin == "Key":
+            columns[position] = {origin: {"part": part, "scale": search.table.columns[position].type.scale or 0}}
+        elif origin == "Searched":
+            choices = scan["ranges"][0]["prefix"][part]
+            columns[position] = {origin: choices["Values"][0] if "Values" in choices else choices["NullSafe"]}
+        else:
+            columns[position], run_parts = origin, max(run_parts, part + 1)
+    return {
+        "columns": None if covering is None else columns,
+        "counted": counted,
+        "run_parts": run_parts,
+        "needed": search.needed,
+    }
 
 
 def _describe_locking(compiler: ExpressionCompiler, lock: Lock, supplied: SuppliedSearch, first_scan: Data) -> Data:

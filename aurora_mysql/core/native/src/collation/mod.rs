@@ -82,6 +82,19 @@ impl Collation {
         }
     }
 
+    /// Returns true if `text` may have the sort key of a string that has another equality key.
+    ///
+    /// The equality key of an ASCII string keeps the control characters that a Unicode collation ignores.
+    pub fn is_ambiguous(&self, text: &[u8]) -> bool {
+        match &self.order.0 {
+            _ if matches!(self.equality.0, Rules::Characters(_)) && !text.is_ascii() => true,
+            Rules::Bytes => false,
+            Rules::Unicode(_) => text.iter().any(|byte| matches!(byte, 0..=8 | 14..=31 | 127)),
+            Rules::Legacy(table) => table.is_thai && !text.is_ascii(),
+            Rules::Characters(_) => !text.is_ascii(),
+        }
+    }
+
     /// Returns true if the table for ASCII strings also applies to the empty one.
     fn has_empty_key(&self) -> bool {
         self.equality.1.0[usize::from(b'a')] != UNMAPPED

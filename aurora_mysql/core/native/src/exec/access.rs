@@ -41,7 +41,7 @@ impl<'a> StoredRow<'a> {
 
 /// An index as a transaction sees it.
 pub struct IndexView<'r> {
-    reader: &'r Reader<'r>,
+    pub reader: &'r Reader<'r>,
     writes: Option<&'r TableWrites>,
     /// The name of the secondary index among those of `writes`.
     own_index: Option<&'r [u8]>,
@@ -204,7 +204,10 @@ impl<'a> Execution<'a, '_> {
                         work += terms.iter().count() * ROW_WORK;
                         terms.iter().map(<[u8]>::to_vec).collect()
                     }
-                    Some(row) => vec![self.encode_entry(index, row)?],
+                    Some(row) => {
+                        schema.note_texts(index.number, Some(row));
+                        vec![self.encode_entry(index, row)?]
+                    }
                 };
                 keys.push((*slot, own_keys));
                 if work > MAX_WORK {

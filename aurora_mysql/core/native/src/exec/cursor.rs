@@ -6,7 +6,7 @@ use super::access::StoredRow;
 use super::candidates::Step;
 use super::machine::{Cursor, Execution};
 use super::page::{Page, Progress};
-use super::plan::{CursorId, Index, Needed, Search};
+use super::plan::{CursorId, Index, Search};
 use crate::context::{Attempt, Declined, TableSnapshot};
 use crate::store::scan::KeyRange;
 use crate::value::Value;
@@ -47,9 +47,9 @@ impl<'a> TableCursor<'a> {
         self.rows.len()
     }
 
-    /// Returns false if the cursor skips entries, so that their number says nothing about its cost.
+    /// Returns false if the cursor has skipped entries, so that their number says nothing about its cost.
     pub fn is_countable(&self) -> bool {
-        self.rest.as_ref().is_none_or(|(search, _)| search.reading.needed == Needed::All)
+        self.rest.as_ref().is_none_or(|(_, unread)| !unread.progress.has_skipped)
     }
 
     /// Estimates the entries that follow the current page. The count may stop at `limit`.
@@ -93,11 +93,15 @@ impl<'a> Execution<'a, '_> {
         let to_count = match search.reading.counted.map(|(_, limit)| limit.map(|at| state.registers[at])) {
             None => 0,
             Some(None) => usize::MAX,
-            Some(Some(Value::Int(count))) => usize::try_from(count.max(0)).unwrap_or(usize::MAX),
+            Some(Some(Value::Int(count))) => {
+                // With LIMIT 0, the program must see the last skipped row to stop.
+                usize::try_from(count.max(0)).unwrap_or(usize::MAX).min(state.count_wanted(search) - 1)
+            }
             Some(Some(_)) => return Err(Declined::Value),
         };
         let page_rows = state.count_wanted(search).saturating_sub(to_count).clamp(1, MAX_PAGE_ROWS);
-        let unread = Unread { snapshot, ranges, united, page_rows, progress: Progress::new(to_count) };
+        let progress = Progress::new(to_count, state.has_ambiguous_text(&search.scans[0]));
+        let unread = Unread { snapshot, ranges, united, page_rows, progress };
         Ok(Some(TableCursor { rows: &[], rest: Some((search, Box::new(unread))) }))
     }
 
@@ -112,7 +116,7 @@ impl<'a> Execution<'a, '_> {
         let step = match &mut cursor {
             Cursor::Table(cursor) => {
                 let earlier_work = self.state.work;
-                self.refill(cursor).map(|counted| {
+                self.refill(at, cursor).map(|counted| {
                     self.state.loops[at].record_page(counted, self.state.work - earlier_work);
                     Step::Unfinished
                 })
@@ -126,7 +130,7 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Reads the next page, which may have no row. Returns the number of entries that it has only counted.
-    fn refill(&mut self, cursor: &mut TableCursor<'a>) -> Attempt<usize> {
+    fn refill(&mut self, at: CursorId, cursor: &mut TableCursor<'a>) -> Attempt<usize> {
         let (search, unread) = cursor.rest.as_mut().ok_or(Declined::Value)?;
         if !unread.united.is_empty() {
             return self.unite_keys(search, unread).map(|()| 0);
@@ -142,6 +146,10 @@ impl<'a> Execution<'a, '_> {
         if let Some((counter, _)) = search.reading.counted {
             let Value::Int(count) = &mut self.state.registers[counter] else { return Err(Declined::Value) };
             *count += page.counted as i128;
+            if let Some(trace) = self.state.searches.trace.get_mut(at) {
+                trace.rows += page.counted;
+                trace.matches += page.counted;
+            }
         }
         cursor.rows = page.rows.into_bump_slice();
         if page.has_cut_keys {

@@ -162,6 +162,9 @@ impl<'a> Execution<'a, '_> {
         }
         rows.sort_by_key(|row| row.key);
         rows.dedup_by_key(|row| row.key);
+        if search.backwards {
+            rows.reverse();
+        }
         let page = self.state.arena.alloc_slice_copy(&rows);
         Ok(Some(LockingCursor { page, ..open(&search.scans[0], Source::Collected, Vec::new()) }))
     }

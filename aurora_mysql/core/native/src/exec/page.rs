@@ -1,14 +1,15 @@
 //! Reads one page of a search, and leaves out the rows and entries that its `Reading` doesn't need.
 //!
-//! An entry whose sort key may be cut says too little about its row. Such a row is always read and returned.
+//! An entry whose sort key may be cut says too little about its row. Such a row is always read and returned, and so
+//! is every row if the index or the search has an ambiguous text.
 
 use bumpalo::collections::Vec as ArenaVec;
 
 use super::access::{IndexView, StoredRow};
 use super::machine::State;
-use super::plan::{ColumnSource, Index, Needed, Search};
+use super::plan::{ColumnSource, Index, Needed, Reading, Search};
 use crate::key::{self, AFTER_PREFIX};
-use crate::store::reader::{Content, Entry, Read, Stop};
+use crate::store::reader::{Entry, Read, Stop};
 use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, MAX_RESULT_BYTES};
 use crate::value::{Value, Values};
@@ -17,8 +18,6 @@ const MAX_PAGE_BYTES: usize = 64 << 10;
 const MAX_PAGE_ENTRIES: usize = 4096;
 /// A new search takes about as long as passing this many entries, so shorter runs are passed.
 const ENTRIES_PER_SEARCH: usize = 12;
-/// After this many values of a group, of which only the first can be NULL, the cursor searches for the last one.
-const VALUES_BEFORE_SEARCH: usize = 4;
 const COVERED_ROW_WORK: usize = 2;
 
 /// What one page of a search leaves to the next.
@@ -26,19 +25,22 @@ const COVERED_ROW_WORK: usize = 2;
 pub struct Progress {
     /// How many more entries are only counted.
     to_count: usize,
+    is_ambiguous: bool,
     /// The common start of the current run's entries, which is empty outside a run, and a row of the run.
     run: Vec<u8>,
     run_row: Vec<u8>,
     /// The entries that were passed since the last search or the start of the run.
     passed: usize,
-    /// For `Needed::Extremes`, the common start of the current group's entries, and how many runs it has had.
+    /// For `Needed::Extremes`, the common start of the current group's entries, and whether its minimum is known.
     group: Vec<u8>,
-    group_runs: usize,
+    has_minimum: bool,
+    /// Some run or group was long enough to search for its end.
+    pub has_skipped: bool,
 }
 
 impl Progress {
-    pub fn new(to_count: usize) -> Self {
-        Self { to_count, ..Self::default() }
+    pub fn new(to_count: usize, is_ambiguous: bool) -> Self {
+        Self { to_count, is_ambiguous, ..Self::default() }
     }
 }
 
@@ -54,13 +56,15 @@ enum Resume {
     At(Vec<u8>),
     After(Vec<u8>),
     AfterRun,
-    AtLastRunOfGroup,
+    /// The group has this entry, which is unread.
+    AtLastRunOfGroup(Vec<u8>),
 }
 
 struct PageReader<'a, 'r> {
     view: &'r IndexView<'r>,
     state: &'r State<'a>,
-    search: &'r Search,
+    reading: &'r Reading,
+    backwards: bool,
     index: &'r Index,
     progress: &'r mut Progress,
     page: Page<'a>,
@@ -85,12 +89,17 @@ impl<'a> Page<'a> {
         progress: &mut Progress,
         max_rows: usize,
     ) -> Read<Self> {
+        let (mut reading, whole_rows) = (&search.reading, Reading::default());
+        if progress.is_ambiguous || view.reader.is_ambiguous() {
+            (reading, *progress) = (&whole_rows, Progress::new(0, true));
+        }
         let page = Self { rows: ArenaVec::new_in(state.arena), counted: 0, has_cut_keys: false };
         let (size_bytes, entries, cut_key, resume, row) = Default::default();
         let mut reader = PageReader {
             view,
             state,
-            search,
+            reading,
+            backwards: search.backwards,
             index,
             progress,
             page,
@@ -111,28 +120,28 @@ impl<'a> Page<'a> {
 }
 
 impl<'a> PageReader<'a, '_> {
+    #[inline]
     fn is_full(&self) -> bool {
         self.page.rows.len() >= self.max_rows || self.size_bytes >= MAX_PAGE_BYTES || self.entries >= MAX_PAGE_ENTRIES
     }
 
     /// Walks a range until the page is full or a new search is faster. Returns true at the end of the range.
     fn read_range(&mut self, range: &mut KeyRange) -> Read<bool> {
-        let backwards = self.search.backwards;
+        let backwards = self.backwards;
         self.entries += ENTRIES_PER_SEARCH;
         self.cut_key.clear();
         self.view.walk(range, backwards, |entry| self.visit(entry).map(|()| self.resume.is_none()))?;
         let (Some(resume), KeyRange::Between(start, end)) = (self.resume.take(), &mut *range) else { return Ok(true) };
+        self.progress.has_skipped |= matches!(resume, Resume::AfterRun | Resume::AtLastRunOfGroup(_));
         match resume {
             Resume::At(entry) if backwards => *end = [&entry, &[0][..]].concat(),
             Resume::At(entry) => *start = entry,
             Resume::After(entry) => range.advance_past(&entry, backwards),
             Resume::AfterRun => range.advance_past(&self.progress.run, backwards),
-            Resume::AtLastRunOfGroup => {
-                let Progress { run, group, .. } = &*self.progress;
-                let [after_run, after_group] = [run, group].map(|prefix| [prefix, &AFTER_PREFIX[..]].concat());
-                start.clone_from(&after_run);
-                self.view.walk(&KeyRange::Between(after_run, after_group.min(end.clone())), true, |last| {
-                    *start = self.find_run(last)?.to_vec();
+            Resume::AtLastRunOfGroup(entry) => {
+                let after_group = [&self.progress.group, &AFTER_PREFIX[..]].concat().min(end.clone());
+                self.view.walk(&KeyRange::Between(entry.clone(), after_group), true, |last| {
+                    self.find_run(last)?.max(&entry).clone_into(start);
                     Ok(false)
                 })?;
             }
@@ -141,7 +150,7 @@ impl<'a> PageReader<'a, '_> {
     }
 
     fn find_run<'e>(&self, entry: &Entry<'e>) -> Read<&'e [u8]> {
-        key::take_prefix(entry.bytes, self.search.reading.run_parts).ok_or(Stop::Declined)
+        key::take_prefix(entry.bytes, self.reading.run_parts).ok_or(Stop::Declined)
     }
 
     #[inline]
@@ -164,7 +173,7 @@ impl<'a> PageReader<'a, '_> {
         if self.progress.to_count > 0 {
             self.progress.to_count -= 1;
             self.page.counted += 1;
-        } else if self.search.reading.run_parts == 0 {
+        } else if self.reading.run_parts == 0 {
             self.add(entry)?;
         } else {
             self.visit_in_run(entry)?;
@@ -189,7 +198,7 @@ impl<'a> PageReader<'a, '_> {
     }
 
     fn visit_in_run(&mut self, entry: &Entry) -> Read<()> {
-        let reading = &self.search.reading;
+        let reading = self.reading;
         if !self.progress.run.is_empty() && entry.bytes.starts_with(&self.progress.run) {
             if reading.needed == Needed::All {
                 return self.add(entry);
@@ -199,23 +208,24 @@ impl<'a> PageReader<'a, '_> {
             return Ok(());
         }
         let (run, progress) = (self.find_run(entry)?, &mut *self.progress);
+        if reading.needed == Needed::Extremes {
+            let group = key::take_prefix(run, reading.run_parts - 1).ok_or(Stop::Declined)?;
+            if std::mem::take(&mut progress.has_minimum) && group == progress.group {
+                self.resume = Some(Resume::AtLastRunOfGroup(entry.bytes.to_vec()));
+                return Ok(());
+            }
+            group.clone_into(&mut progress.group);
+            progress.has_minimum = run[group.len()] >= key::AFTER_NULL;
+        }
         run.clone_into(&mut progress.run);
         progress.run_row.clear();
         progress.passed = 0;
-        if reading.needed == Needed::Extremes {
-            let group = key::take_prefix(run, reading.run_parts - 1).ok_or(Stop::Declined)?;
-            progress.group_runs = if group == progress.group { progress.group_runs + 1 } else { 1 };
-            group.clone_into(&mut progress.group);
-            if progress.group_runs == VALUES_BEFORE_SEARCH {
-                (self.resume, progress.group_runs) = (Some(Resume::AtLastRunOfGroup), 0);
-            }
-        }
         self.add(entry)
     }
 
     fn add(&mut self, entry: &Entry) -> Read<()> {
-        let Some(columns) = &self.search.reading.columns else { return self.add_stored(entry) };
-        if matches!(entry.content, Content::Unread) && self.compose_row(columns, entry).is_some() {
+        let Some(columns) = &self.reading.columns else { return self.add_stored(entry) };
+        if self.compose_row(columns, entry).is_some() {
             self.view.add_work(COVERED_ROW_WORK + columns.len());
             self.push(StoredRow { key: &[], data: self.state.arena.alloc_slice_copy(&self.row) });
             return Ok(());

@@ -201,7 +201,7 @@ pub enum Needed {
     All,
     /// The first of each run.
     First,
-    /// Likewise, but of the runs that differ only in their last part, just the first two and the last. Never backwards.
+    /// Likewise, but of the runs that differ only in their last part, just NULL, the least and the greatest. Never backwards.
     Extremes,
 }
 

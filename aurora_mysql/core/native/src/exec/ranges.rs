@@ -95,6 +95,19 @@ impl<'a> State<'a> {
         Ok(prefixes)
     }
 
+    /// Returns true if a searched text may have the sort key of a text that is not equal to it.
+    pub fn has_ambiguous_text(&self, scan: &IndexScan) -> bool {
+        scan.ranges.iter().flat_map(|range| scan.index.parts.iter().zip(&range.prefix)).any(|(part, choices)| {
+            let Some(collation) = part.collation.map(|at| &self.program.collations[at]) else { return false };
+            let is_ambiguous = |value| matches!(value, Value::Text(text) if collation.is_ambiguous(text));
+            match choices {
+                Choices::Values(registers) => registers.iter().any(|&at| is_ambiguous(self.registers[at])),
+                Choices::NullSafe(at) => is_ambiguous(self.registers[*at]),
+                Choices::Buffer(at) => self.buffers[*at].rows.iter().any(|row| is_ambiguous(row[0])),
+            }
+        })
+    }
+
     /// Returns disjoint ranges in ascending order.
     pub fn list_ranges(&mut self, scan: &IndexScan) -> Attempt<Vec<KeyRange>> {
         let mut ranges = Vec::new();

@@ -103,6 +103,10 @@ impl Collation {
         PyString::from_bytes(py, &key)
     }
 
+    fn is_ambiguous(&self, text: &str) -> bool {
+        self.0.is_ambiguous(text.as_bytes())
+    }
+
     fn compute_sort_key<'py>(&self, text: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyBytes>> {
         let (py, text, mut key) = (text.py(), text.to_string_lossy(), Vec::new());
         contain(py, || self.0.append_sort_key(&mut key, text.as_bytes()))?;

@@ -61,10 +61,8 @@ fn parse_schema((kinds, width, derived, indexes, splitters): Layout) -> PyResult
     if width + derived.len() != kinds.len() || indexes.is_empty() || has_unknown_part {
         return Err(PyValueError::new_err("the indexes don't match the columns"));
     }
-    let convert = |(position, collation): &Part| IndexPart {
-        position: *position,
-        collation: collation.as_ref().map(|collation| collation.get().0.clone()),
-    };
+    let convert =
+        |(position, collation): &Part| IndexPart::new(*position, collation.as_ref().map(|it| it.get().0.clone()));
     let indexes = indexes.iter().map(|parts| parts.iter().map(convert).collect()).collect();
     let derived = derived.into_iter().map(|one| one.map(|(at, collation)| (at, collation.get().0.clone()))).collect();
     let splitters = splitters.into_iter().map(|one| one.map(parse_splitter).transpose()).collect::<PyResult<_>>()?;

@@ -109,7 +109,7 @@ struct Model {
 
 fn make_schema(numbers: usize) -> Schema {
     let kinds = [vec![Kind::Int, Kind::Text], vec![Kind::Int; numbers]].concat();
-    let indexes = [0, numbers + 1].map(|position| vec![IndexPart { position, collation: None }]);
+    let indexes = [0, numbers + 1].map(|position| vec![IndexPart::new(position, None)]);
     Schema { width: kinds.len(), kinds, derived: Vec::new(), indexes: indexes.into(), splitters: Vec::new() }
 }
 

@@ -33,6 +33,9 @@ pub struct History {
     /// Every index entry in the file belongs to a row in the file. Earlier releases neither ensure nor save this.
     #[serde(default)]
     pub has_exact_indexes: bool,
+    /// The indexes for which `Schema::is_ambiguous` holds. The set is complete only with `has_exact_indexes`.
+    #[serde(default)]
+    pub ambiguous: BTreeSet<IndexId>,
 }
 
 /// Where a column or a secondary index of a new definition comes from.
@@ -45,7 +48,8 @@ pub enum Origin<T> {
 impl History {
     pub fn new(schema: &Schema) -> Self {
         let shape = Shape { columns: (0..schema.width).collect(), indexes: (1..schema.indexes.len()).collect() };
-        Self { shapes: vec![shape], added_values: BTreeMap::new(), unbuilt: BTreeSet::new(), has_exact_indexes: true }
+        let (added_values, unbuilt, ambiguous) = Default::default();
+        Self { shapes: vec![shape], added_values, unbuilt, has_exact_indexes: true, ambiguous }
     }
 
     /// Records a schema change. An added column comes with its encoded value.
@@ -119,6 +123,9 @@ impl Definition {
         let current = history.current();
         if current.columns.len() != schema.width || current.indexes.len() + 1 != schema.indexes.len() {
             return Err(MISMATCH);
+        }
+        for (number, _) in (1..).zip(&current.indexes).filter(|(_, id)| history.ambiguous.contains(id)) {
+            schema.note_texts(number, None);
         }
         let map = |shape: &Shape| {
             let positions: BTreeMap<_, _> = shape.columns.iter().zip(0..).collect();

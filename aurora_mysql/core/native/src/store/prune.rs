@@ -1,6 +1,7 @@
 //! Removes the outdated index entries of a table that an earlier release has saved.
 //!
 //! The loads and builds of those releases kept the entries of rows that changed meanwhile. Flushes add no such entries.
+//! The same pass finds the ambiguous texts, which those releases didn't record.
 
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -35,7 +36,7 @@ impl Store {
         self.write_table(table, |transaction| {
             let rows = TreeId(table.data.id, 0).open(transaction)?;
             let mut index = TreeId(table.data.id, definition.get_index_id(number)).open(transaction)?;
-            let mut outdated = Vec::new();
+            let (mut outdated, mut scratch) = (Vec::new(), Vec::new());
             for (count, entry) in index.range(&start[..]..)?.enumerate() {
                 let (entry, _) = entry?;
                 if count == STEP_ENTRIES {
@@ -43,7 +44,11 @@ impl Store {
                     break;
                 }
                 let (index_key, key) = split_entry(entry.value());
-                if !rows.get(key)?.is_some_and(|row| definition.has_index_key(Record(row.value()), number, index_key)) {
+                let stored = rows.get(key)?;
+                let record = stored.as_ref().map_or(Record::TOMBSTONE, |stored| Record(stored.value()));
+                if definition.has_index_key(record, number, index_key) {
+                    definition.schema.note_texts(number, definition.read_row(record, &mut scratch));
+                } else {
                     outdated.push(entry.value().to_vec());
                 }
             }

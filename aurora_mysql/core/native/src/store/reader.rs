@@ -165,6 +165,13 @@ impl Reader<'_> {
         }
     }
 
+    /// Returns true if entries may have the same whole sort key for texts that are not equal.
+    pub fn is_ambiguous(&self) -> bool {
+        let schema = &self.definition.schema;
+        let has_texts = || schema.indexes[self.number].iter().any(|part| part.collation.is_some());
+        if self.is_exact { schema.is_ambiguous(self.number) || schema.is_ambiguous(self.wanted) } else { has_texts() }
+    }
+
     /// Passes an entry's encoded row to `accept`.
     pub fn read_row<T>(&self, entry: &Entry, accept: impl FnOnce(&[u8]) -> T) -> Read<T> {
         if let Content::Row(row) = entry.content {
@@ -279,27 +286,39 @@ fn merge<K: Ord + Borrow<[u8]>, V>(
     mut visit: impl FnMut(&[u8], Option<&V>, Option<&[u8]>) -> Read<bool>,
 ) -> Read<bool> {
     let mut recent = recent.range::<[u8], _>((Bound::Included(range.start), Bound::Excluded(range.end)));
-    let mut recent = std::iter::from_fn(|| if backwards { recent.next_back() } else { recent.next() }).peekable();
+    let mut advance = || if backwards { recent.next_back() } else { recent.next() };
+    let mut pending = advance();
     let earlier = if backwards { Ordering::Greater } else { Ordering::Less };
     if let Some(tree) = tree {
         let mut cursor = tree.lower_bound(Bound::Included(if backwards { range.end } else { range.start }))?;
-        while let Some((key, value)) = &if backwards { cursor.prev()? } else { cursor.next()? } {
+        loop {
+            // The guards are large, so they stay where redb has put them.
+            let next = if backwards { cursor.prev() } else { cursor.next() };
+            let Ok(Some((key, value))) = &next else {
+                next?;
+                break;
+            };
             let key = key.value();
-            if if backwards { key < range.start } else { key >= range.end } {
+            let is_outside = if backwards { key < range.start } else { key >= range.end };
+            if is_outside {
                 break;
             }
-            while let Some((other, value)) = recent.next_if(|&(other, _)| K::borrow(other).cmp(key) == earlier) {
-                if !visit(other.borrow(), Some(value), None)? {
-                    return Ok(false);
+            let mut same = None;
+            while let Some((other, value)) = pending {
+                match K::borrow(other).cmp(key) {
+                    Ordering::Equal => same = Some(value),
+                    order if order != earlier => break,
+                    _ if !visit(other.borrow(), Some(value), None)? => return Ok(false),
+                    _ => {}
                 }
+                pending = advance();
             }
-            let same = recent.next_if(|&(other, _)| K::borrow(other) == key);
-            if !visit(key, same.map(|(_, value)| value), Some(value.value()))? {
+            if !visit(key, same, Some(value.value()))? {
                 return Ok(false);
             }
         }
     }
-    for (key, value) in recent {
+    for (key, value) in pending.into_iter().chain(std::iter::from_fn(advance)) {
         if !visit(key.borrow(), Some(value), None)? {
             return Ok(false);
         }

@@ -8,6 +8,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use super::entry_buffer::EntryBuffer;
 use crate::collation::Collation;
@@ -117,9 +118,23 @@ pub struct IndexPart {
     pub position: usize,
     /// The index has the start of the text's sort key in this collation. A search gives such a start as bytes.
     pub collation: Option<Arc<Collation>>,
+    /// Set for good once the index has got a text that `Collation::is_ambiguous`.
+    is_ambiguous: AtomicBool,
 }
 
 impl IndexPart {
+    pub fn new(position: usize, collation: Option<Arc<Collation>>) -> Self {
+        Self { position, collation, is_ambiguous: false.into() }
+    }
+
+    fn note_text(&self, value: Value) {
+        if let (Some(collation), Value::Text(text)) = (&self.collation, value)
+            && collation.is_ambiguous(text)
+        {
+            self.is_ambiguous.store(true, SeqCst);
+        }
+    }
+
     pub fn is_same(&self, other: &Self) -> bool {
         self.position == other.position
             && self.collation.as_ref().map(Arc::as_ptr) == other.collation.as_ref().map(Arc::as_ptr)
@@ -128,6 +143,7 @@ impl IndexPart {
     fn append(&self, out: &mut Vec<u8>, kind: Kind, value: Value) -> Result<()> {
         match (&self.collation, value) {
             (Some(collation), Value::Text(text)) => {
+                self.note_text(value);
                 let mut sort_key = Vec::with_capacity(text.len());
                 collation.append_sort_key(&mut sort_key, text);
                 sort_key.truncate(MAX_SORT_KEY_BYTES);
@@ -151,6 +167,21 @@ impl Schema {
             .iter()
             .zip(values)
             .try_for_each(|(part, value)| part.append(out, self.kinds[part.position], value))
+    }
+
+    /// Returns true if entries of an index may have the same sort key for texts that are not equal.
+    pub fn is_ambiguous(&self, index: usize) -> bool {
+        self.indexes[index].iter().any(|part| part.is_ambiguous.load(SeqCst))
+    }
+
+    /// Updates `is_ambiguous` for a row whose key was computed elsewhere. An unknown row may have any text.
+    pub fn note_texts(&self, index: usize, row: Option<&[u8]>) {
+        for part in self.indexes[index].iter().filter(|part| part.collation.is_some()) {
+            match row.and_then(|row| Values(row).nth(part.position)) {
+                Some(value) => part.note_text(value),
+                None => part.is_ambiguous.store(true, SeqCst),
+            }
+        }
     }
 
     pub fn get_splitter(&self, index: usize) -> Option<&Splitter> {

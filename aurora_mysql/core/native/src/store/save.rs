@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::definition::{Definition, History};
 use super::file::EncryptedFile;
-use super::record::Schema;
+use super::record::{Record, Schema};
 use super::trees::{TreeId, append};
 use super::{Store, Table};
 use crate::error::{Error, Result};
@@ -98,6 +98,11 @@ impl Store {
         if let Some(recent) = snapshot.open(RECENT)? {
             for entry in recent.range(&start[..]..&end[..])? {
                 let (key, record) = entry?;
+                if !table.has_exact_indexes() && !Record(record.value()).is_deleted() {
+                    let mut scratch = Vec::new();
+                    let row = table.definition.read_row(Record(record.value()), &mut scratch);
+                    (1..table.schema().indexes.len()).for_each(|number| table.schema().note_texts(number, row));
+                }
                 writes.push((key.value()[start.len()..].into(), record.value().into()));
             }
         }

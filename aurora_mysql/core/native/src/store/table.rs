@@ -83,6 +83,8 @@ impl Table {
         let mut history = self.definition.history.clone();
         history.unbuilt.clone_from(&self.unbuilt.read().unwrap());
         history.has_exact_indexes = self.has_exact_indexes();
+        let ambiguous = (1..self.schema().indexes.len()).filter(|&number| self.schema().is_ambiguous(number));
+        history.ambiguous = ambiguous.map(|number| self.definition.get_index_id(number)).collect();
         history
     }
 

@@ -93,6 +93,10 @@ class _TreeWriter(ExpressionWriter):
             return _nest(f"Table scan on {source.alias}{self._format_counts(loop)}", inner)
         names = [column.name for column in search.table.columns]
         title = f"{_READS[access]} on {source.alias} using {', '.join(search.index_names)}"
+        if search.needed != "All":
+            title = f"Covering index skip scan for grouping on {source.alias} using {search.index.name}"
+        elif self._planner.compiled is not None and search in self._planner.compiled.covering:
+            title = title.replace("Index", "Covering index", 1) if title.startswith("Index") else title
         if search.is_restricted and not search.inverted:
             title += " " + " or ".join(f"({self._format_range(one, names)})" for one in search.ranges)
         return [f"-> {title}{' (reverse)' * (search.backwards and not search.is_one_row)}{self._format_counts(loop)}"]

@@ -52,7 +52,7 @@ def classify_search(search: Search, plan: BlockPlan) -> str:
     if len(search.scans) > 1:
         return "index_merge"
     if not search.is_restricted:
-        return "index" if search.is_ordered else "ALL"
+        return "index" if search.is_ordered or search.run_parts else "ALL"
     if searched is None or len(search.fixed) < len(searched.restrictions):
         return "range"
     if not search.is_one_row:
@@ -175,6 +175,11 @@ class StepLister:
             if access in ("const", "eq_ref", "ref"):
                 step.ref = ",".join(_name_reference(one, plan) for one in search.ranges[0].prefix)
             step.extras += ["Backward index scan"] if search.backwards and not search.is_one_row else []
+            if search.needed != "All":
+                step.access = "range"
+                step.extras.append("Using index for group-by")
+            elif self._planner.compiled is not None and search in self._planner.compiled.covering:
+                step.extras.append("Using index")
         if step.access == "ALL" and search is not None and search.is_restricted:
             step.extras.append("Using where")
         elif loop.filters and step.access != "const":

@@ -44,7 +44,7 @@ TREES = {
         "            -> Group aggregate: count(1) by c.email",
         "                -> Nested loop inner join",
         "                    -> Index scan on c using email",
-        "                    -> Index lookup on o using cid (cid = c.id)",
+        "                    -> Covering index lookup on o using cid (cid = c.id)",
     ],
     "SELECT COUNT(*), MAX(total) FROM o": ["-> Aggregate: count(1), max(o.total)", "    -> Table scan on o"],
     "SELECT 1": ["-> Rows fetched before execution"],
