@@ -16,6 +16,7 @@ from aurora_mysql.postgresql.messages import Field
 from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
 from aurora_mysql.postgresql.mirror.databases import MirrorDatabase
 from aurora_mysql.postgresql.mirror.schema import MirrorSchema
+from aurora_mysql.postgresql.paging import Paging
 from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
@@ -47,6 +48,10 @@ class Statement:
     def source(self) -> bytes:
         """The text that the locations in `tree` refer to."""
         return (self.sql + self.view_text).encode()
+
+    @cached_property
+    def paging(self) -> Paging:
+        return Paging(self.tree, self.schema)
 
     @cached_property
     def tokens(self) -> list[Token]:

@@ -20,6 +20,8 @@ EXISTS, ALL, ANY, ROW_COMPARISON, SCALAR, ARRAY = 0, 1, 2, 3, 4, 6
 CLIENT_PARAM, COLUMN_PARAM, ASSIGNMENT_PARAM = 0, 2, 3
 #: LimitOption.
 WITH_TIES = 1
+#: LockWaitPolicy.
+SKIP_LOCKED, NOWAIT = 1, 2
 
 _TOKEN = re.compile(r"[{}()]|(?:[^ \n\t{}()\\]++|\\.)+", re.DOTALL)
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)

@@ -31,6 +31,8 @@ STATEMENTS = [
     "SELECT EXISTS (SELECT 1 FROM c WHERE p = %s)",
     "SELECT id FROM p WHERE name = 'n' || %s::text",
     "SELECT n FROM p WHERE id = %s FOR UPDATE",
+    "SELECT id FROM c WHERE p = %s ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED",
+    "SELECT p FROM c WHERE p = %s LIMIT 2 FOR UPDATE",
     "SELECT %s + 1",
     "INSERT INTO p (n, j, r, total) VALUES (%s, '{\"a\": 1.5}', '[ ]', 1.50) RETURNING id, m, j, r, total, at = now()",
     "INSERT INTO c (p, v) VALUES (%s, 'a'), (1, 'b') RETURNING id",

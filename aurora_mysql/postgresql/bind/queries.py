@@ -15,10 +15,12 @@ from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sor
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.mirror.builtins import Builtins
+from aurora_mysql.postgresql.paging import list_tie_clauses
 from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.translate.context import DUCKDB_ONLY_VARIABLE
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import ALL, ANY, EXISTS, RTE_CTE, RTE_RELATION, RTE_SUBQUERY, SCALAR, WITH_TIES, Node
+from aurora_mysql.sql.bind.row_forms.conversions import make_text_sort_key
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Groups, Join, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Source, TableSource
@@ -75,31 +77,52 @@ def enter_query(parent: RowScope, query: Node) -> tuple[RowScope, Select]:
         added = _bind_item(scope, item)
         sources = added if sources is None else Join(sources, added)
     select = Select(block=scope.block, sources=sources, where=scope.bind_conditions(query["jointree"]["quals"]))
-    ordered = [one for one in list_sources(sources) if isinstance(one, DerivedSource) and _is_ordered(one.query)]
-    numbers = [ColumnRef(INT, source=source, position=ROW_NUMBER) for source in ordered]
-    return scope, replace(select, input_order=tuple(OrderTerm(number, number) for number in numbers))
+    ordered = filter(_is_sorted, list_sources(sources))
+    return scope, replace(select, input_order=tuple(_make_read_term(source, ROW_NUMBER) for source in ordered))
 
 
-def _is_ordered(query: tree.Query) -> bool:
-    return isinstance(query, Select) and bool(query.order or query.input_order)
+def _is_sorted(source: Source) -> bool:
+    query = source.query if isinstance(source, DerivedSource) else None
+    return isinstance(query, Select) and (bool(query.order) or any(map(_is_sorted, list_sources(query.sources))))
+
+
+def _make_read_term(source: Source, position: int, descends: bool = False) -> OrderTerm:
+    own_type = from_column_type(source.table.columns[position].type) if isinstance(source, TableSource) else INT
+    column = ColumnRef(own_type, source=source, position=position)
+    return OrderTerm(column, make_text_sort_key(column), descends)
+
+
+def _add_read_order(scope: RowScope, select: Select) -> Select:
+    """Break the ties of a paged query by its sorted subqueries, and then by the order of its reference plan."""
+    planner, indexes = scope.binding.planner, {source: at for at, source in (scope.derived | scope.tables).items()}
+    order: list[tuple[Source, int, bool]] = [
+        (one, ROW_NUMBER, False)
+        for one in scope.derived.values()
+        if _is_sorted(one) and one not in scope.nullable and not scope.get_entry(indexes[one])["lateral"]
+    ]
+    order = list(dict.fromkeys(order + planner.plan(select).list_natural_order()))
+    scope.binding.statement.paging.set_order(scope.query, [(indexes[one], at, descends) for one, at, descends in order])
+    return replace(select, input_order=tuple(_make_read_term(*term) for term in order))
 
 
 def finish_query(scope: RowScope, select: Select, items: Sequence[Expr]) -> Select:
     """Bind the other clauses. `items` must be bound already, because they may have aggregates."""
     query = scope.query
 
-    def bind_keys(name: str) -> Iterator[tuple[Node, Expr]]:
-        targets = scope.find_targets(query[name])
-        return ((one, make_sort_key(scope.bind(targets[one["tleSortGroupRef"]]["expr"]))) for one in query[name] or ())
+    def bind_keys(clauses: Sequence[Node] | None) -> Iterator[tuple[Node, Expr]]:
+        targets = scope.find_targets(clauses)
+        return ((one, make_sort_key(scope.bind(targets[one["tleSortGroupRef"]]["expr"]))) for one in clauses or ())
 
-    order = tuple(term for clause, key in bind_keys("sortClause") for term in _list_order(scope, clause, key))
+    order = tuple(term for clause, key in bind_keys(query["sortClause"]) for term in _list_order(scope, clause, key))
     keys, distinct = (
-        tuple(OrderTerm(key, key) for _, key in bind_keys(name)) for name in ("groupClause", "distinctClause")
+        tuple(OrderTerm(key, key) for _, key in bind_keys(query[name])) for name in ("groupClause", "distinctClause")
     )
+    ties = list_tie_clauses(query) if query in scope.binding.statement.paging else []
+    order += tuple(OrderTerm(key, key) for _, key in bind_keys(ties))
     having, offset = scope.bind_conditions(query["havingQual"]), _bind_count(scope, query["limitOffset"])
     if not (keys or scope.aggregates) and (having or query["hasAggs"]):
         raise NeedsDuckDB
-    return replace(
+    select = replace(
         select,
         groups=Groups(keys, tuple(scope.aggregates)) if keys or scope.aggregates else None,
         having=having,
@@ -109,6 +132,7 @@ def finish_query(scope: RowScope, select: Select, items: Sequence[Expr]) -> Sele
         offset=offset and tree.Coalesce(INT, (offset, FALSE)),
         limit=_bind_count(scope, query["limitCount"]),
     )
+    return _add_read_order(scope, select) if ties is None else select
 
 
 def bind_query(parent: RowScope, query: Node) -> tuple[Select, list[Bound]]:
@@ -168,6 +192,7 @@ def _bind_item(scope: RowScope, node: Node) -> Join | Source:
     else:
         raise NeedsDuckDB
     scope.add_columns(index, columns)
+    scope.derived[index] = source
     return source
 
 
@@ -181,7 +206,8 @@ def _bind_table(scope: RowScope, index: int, entry: Node) -> TableSource:
         or len(binding.tables) > _MAX_TABLES
     ):
         raise NeedsDuckDB
-    source = scope.tables[index] = TableSource(relation.name, relation.source)
+    alias = str(entry["alias"]["aliasname"]) if entry["alias"] else relation.name
+    source = scope.tables[index] = TableSource(alias, relation.source)
     binding.tables.append(source)
     add_row(scope, index, relation.oid, list_stored(source))
     return source

@@ -72,11 +72,13 @@ class RowScope(Scope[Bound]):
     """This scope collects the sources and aggregates of a query level for the row executor.
 
     Attributes:
+        tables, derived: the sources by their range table indexes.
         nullable: the sources on the optional side of an outer join.
     """
 
     binding: Binding
     tables: dict[int, TableSource] = field(default_factory=dict)
+    derived: dict[int, tree.Source] = field(default_factory=dict)
     nullable: set[tree.Source] = field(default_factory=set)
     block: tree.Block = field(default_factory=tree.Block)
     aggregates: list[tree.Aggregate] = field(default_factory=list)

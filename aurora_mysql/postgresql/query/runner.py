@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
-from contextlib import AsyncExitStack, contextmanager
+from contextlib import AsyncExitStack, aclosing, contextmanager
 from functools import partial
 from typing import Any, TypeVar
 
 import duckdb
 
-from aurora_mysql.engine.transaction.queries import query_encoded, query_stream
+from aurora_mysql.engine.transaction.queries import query_encoded, query_stream, run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.messages import BINARY
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.mirror.names import split_name
 from aurora_mysql.postgresql.query.encoding import encode_rows, format_binary, format_text
 from aurora_mysql.postgresql.query.failures import convert_error, needs_more_digits
 from aurora_mysql.postgresql.query.threads import run_in_thread
@@ -73,6 +74,24 @@ class Query:
             return select.to_sql([f"struct_pack({', '.join(fields) or 'c0 := 1'})"])
 
         return await self._run(session, params, format_rows, partial(_start_encoding, len(formats)))
+
+    async def explain(self, session: Session, params: Parameters, *, analyzes: bool) -> tuple[str, dict[str, str]]:
+        """Return DuckDB's plan as JSON, and the names of its tables by DuckDB's."""
+        names: dict[str, str] = {}
+
+        def format_rows(translation: Translation, select: Select) -> str:
+            names.update({table.storage_name: split_name(table)[1] for table in translation.tables.values()})
+            return select.to_sql([format_text(translation, column) for column in select.columns])
+
+        async def yield_plan(plan: str) -> AsyncIterator[str]:
+            yield plan
+
+        async def start(tx: Transaction, sql: str, values: list[Any], **sources: Any) -> AsyncIterator[str]:
+            result = await run_query(tx, f"EXPLAIN ({'ANALYZE, ' * analyzes}FORMAT JSON) {sql}", values, **sources)
+            return yield_plan(str(result.rows[-1][-1]))
+
+        async with aclosing(await self._run(session, params, format_rows, start)) as plans:
+            return await anext(plans), names
 
     def _translate(self, translation: Translation) -> Select:
         return translate_query(make_root_scope(translation), self._node)

@@ -6,8 +6,10 @@ import json
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property
+from typing import Self
 
 from aurora_mysql.core._native import PostgresqlCommand
+from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.bind.mirror_values import Inputs, MirrorValues, ask_mirror
 from aurora_mysql.postgresql.bind.queries import enter_query, finish_query, list_stored, start_binding
@@ -22,9 +24,10 @@ from aurora_mysql.postgresql.statement import RowBatch, Session, Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
 from aurora_mysql.sql.lower.rows.assembler import Data
-from aurora_mysql.sql.lower.rows.attempt import Attempt
+from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.type_rules import types
@@ -83,7 +86,7 @@ class RowQuery:
         select = finish_query(scope, select, [*(item.expr for item in items), *rows])
         if takes_limit:
             select = replace(select, offset=None, limit=tree.Parameter(types.INT, index=binding.first_input))
-        self._program = binding.compile(select, takes_limit)
+        self._program = self._compile(select)
         self._codec = make_codec(binding.parameters, self._columns, binding.zone)
 
     @classmethod
@@ -97,7 +100,7 @@ class RowQuery:
         stored: Sequence[int] = (),
         *,
         takes_limit: bool = False,
-    ) -> RowQuery | None:
+    ) -> Self | None:
         try:
             return cls(statement, builtins, time_zone, node, targets, stored, takes_limit=takes_limit)
         except (NeedsDuckDB, RecursionError):
@@ -152,7 +155,7 @@ class RowQuery:
         try:
             if tx is None:
                 return Attempt(self._program, Run(session.ctx, None, inputs), tuple(inputs)).finish_now().rows
-            found = await try_run(self._program, session.ctx, tx, inputs, latest=latest)
+            found = await self._run(tx, inputs, latest=latest)
         except RestartInDuckDB:
             return None
         except MySQLError as error:
@@ -160,6 +163,12 @@ class RowQuery:
                 raise
             return None  # DuckDB reports it in PostgreSQL's words
         return None if found is None else found.rows
+
+    def _compile(self, select: Select) -> RowProgram:
+        return self._binding.compile(select, self._takes_limit)
+
+    async def _run(self, tx: Transaction, inputs: Inputs, *, latest: bool) -> Found | None:
+        return await try_run(self._program, inputs.session.ctx, tx, inputs, latest=latest)
 
     async def _normalize(self, session: Session, params: Parameters) -> Parameters:
         """Have the mirror check the client's values, and return those that the program reads in binary format."""

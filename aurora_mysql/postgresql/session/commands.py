@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.transaction.locking import acquire_lock, check_writer
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.explain.command import explain, parse_explain
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import HEADER, TEXT, Reader
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.settings import rename_idle_timeouts
 from aurora_mysql.postgresql.session.state import SessionState
@@ -30,17 +34,24 @@ _LOCK_MODES: dict[str, tuple[str, LockMode | None]] = {
 _USE_MYSQL = "Use the MySQL endpoint for this."
 _HINTS = {
     "MERGE": "Use INSERT ... ON CONFLICT.",
-    **dict.fromkeys(("GRANT", "REVOKE", "EXPLAIN", "CALL"), _USE_MYSQL),
+    **dict.fromkeys(("GRANT", "REVOKE", "CALL"), _USE_MYSQL),
 }
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class _Command:
     session: SessionState
     statement: Statement
+    params: Parameters
     formats: Sequence[int]
-    tokens: list[Token]
-    words: list[str]
+
+    @property
+    def tokens(self) -> list[Token]:
+        return self.statement.tokens
+
+    @cached_property
+    def words(self) -> list[str]:
+        return [token.keyword for token in self.tokens]
 
     def split_list(self, start: int, end: int | None = None) -> list[str]:
         """Return the texts between the top-level commas in a range of tokens."""
@@ -55,7 +66,9 @@ class _Command:
         return [self.statement.sql[item[0].start : item[-1].end] for item in items if item]
 
 
-async def run_command(session: SessionState, statement: Statement, formats: Sequence[int]) -> Outcome:
+async def run_command(
+    session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]
+) -> Outcome:
     keyword = statement.keyword
     if not keyword:
         return Outcome("")
@@ -63,8 +76,7 @@ async def run_command(session: SessionState, statement: Statement, formats: Sequ
         raise unsupported(keyword, _HINTS[keyword]) if keyword in _HINTS else unsupported(keyword)
     if len(statement.sql) > _MAX_CHARS:
         raise PgError("54001", f"{keyword} may have {_MAX_CHARS} characters at most")
-    tokens = statement.tokens
-    return await _HANDLERS[keyword](_Command(session, statement, formats, tokens, [token.keyword for token in tokens]))
+    return await _HANDLERS[keyword](_Command(session, statement, params, formats))
 
 
 async def _begin(command: _Command) -> Outcome:
@@ -151,12 +163,28 @@ async def _prepare(command: _Command) -> Outcome:
     return Outcome("PREPARE")
 
 
+async def _explain(command: _Command) -> Outcome:
+    session, params = command.session, command.params
+    options, sql = await parse_explain(session, command.statement)
+    statement = await session.analyse(sql, command.statement.param_types)
+    if statement.keyword == "EXECUTE":
+        statement, params = await _bind_prepared(replace(command, statement=statement))
+    session.mirror.checks_functions = bool(statement.schema.added and statement.schema.added.functions)
+    await session.transaction.enter_engine()
+    rows = [[line] for line in await explain(session, statement, params, options)]
+    return Outcome("EXPLAIN", await encode_texts(session, command.statement.fields or (), rows, command.formats))
+
+
 async def _execute(command: _Command) -> Outcome:
+    return await command.session.execute(*await _bind_prepared(command), command.formats)
+
+
+async def _bind_prepared(command: _Command) -> tuple[Statement, Parameters]:
     session, name, arguments = command.session, command.tokens[1].name, command.split_list(3, -1)
     statement = (await session.revalidate(session.get_prepared(name))).statement
     if len(arguments) != len(statement.param_types):
         raise PgError("42601", f'wrong number of parameters for prepared statement "{name}"')
-    return await session.execute(statement, await _evaluate(session, arguments, statement.param_types), command.formats)
+    return statement, await _evaluate(session, arguments, statement.param_types)
 
 
 async def _evaluate(session: SessionState, arguments: Sequence[str], type_oids: Sequence[int]) -> list[str | None]:
@@ -266,6 +294,7 @@ _HANDLERS: dict[str, Callable[[_Command], Awaitable[Outcome]]] = {
     "SHOW": _show,
     "PREPARE": _prepare,
     "EXECUTE": _execute,
+    "EXPLAIN": _explain,
     "DEALLOCATE": _deallocate,
     "DISCARD": _discard,
     "CLOSE": _close,

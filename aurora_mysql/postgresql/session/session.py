@@ -120,7 +120,7 @@ class ClientSession(SessionState):
             return await (await plan_ddl(self, statement)).run(self, (), ())
         if statement.keyword == "DO":
             return await run_block(self, statement)
-        return await run_command(self, statement, formats)
+        return await run_command(self, statement, params, formats)
 
     async def _plan(self, statement: Statement) -> Plan:
         if statement.tree is None:

@@ -50,6 +50,11 @@ def make_sort_key(translation: Translation, value: Value) -> str:
     return key
 
 
+def make_tie_key(translation: Translation, value: Value) -> str:
+    """Return a key that orders different values, also of a type that can only be grouped."""
+    return (make_sort_key if _has_native_key(translation, value) else make_equality_key)(translation, value)
+
+
 def _has_native_key(translation: Translation, value: Value) -> bool:
     is_ordered_text = (
         value.type_oid in (types.BPCHAR, types.UUID) or _get_labels(translation, value.type_oid) is not None

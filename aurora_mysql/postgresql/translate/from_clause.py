@@ -46,7 +46,7 @@ def _translate_item(scope: SqlScope, node: Node) -> str:
 
 def _add_columns(scope: SqlScope, index: int, select: Select) -> str:
     scope.add_columns(index, select.columns)
-    scope.input_order.extend(select.order)
+    scope.source_orders[index] = select.order
     return select.source
 
 

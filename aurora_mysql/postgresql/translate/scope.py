@@ -99,7 +99,7 @@ class SqlScope(Scope[Value]):
     Attributes:
         handlers: the function that translates each type of expression node.
         markers: by range table index, a column that is NULL only where an outer join has found no row.
-        input_order: the order of a sorted subquery in FROM, in which aggregates receive its rows.
+        source_orders: by range table index, the sort keys of a subquery in FROM.
         grouping: set for the expressions that are evaluated after aggregation.
     """
 
@@ -109,9 +109,14 @@ class SqlScope(Scope[Value]):
     table_aliases: dict[int, str] = field(default_factory=dict)
     markers: dict[int, str] = field(default_factory=dict)
     ctes: dict[str, Subquery] = field(default_factory=dict)
-    input_order: list[tuple[str, str]] = field(default_factory=list)
+    source_orders: dict[int, Sequence[tuple[str, str]]] = field(default_factory=dict)
     grouping: Grouping | None = None
     is_narrow: bool = False
+
+    @property
+    def input_order(self) -> list[tuple[str, str]]:
+        """The order of the sorted subqueries in FROM, in which aggregates receive their rows."""
+        return [key for order in self.source_orders.values() for key in order]
 
     def enter(self, query: Node) -> SqlScope:
         return SqlScope(self.translation, self.handlers, self.translate_query, query=query, parent=self)

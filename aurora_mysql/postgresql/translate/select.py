@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from aurora_mysql.postgresql.errors import PgError, unsupported
+from aurora_mysql.postgresql.paging import is_grouped
 from aurora_mysql.postgresql.translate import aggregates, conditions, expressions, subqueries
 from aurora_mysql.postgresql.translate.comparisons import format_order, list_sort_keys, make_equality_key
 from aurora_mysql.postgresql.translate.context import Translation
@@ -18,6 +19,7 @@ from aurora_mysql.postgresql.translate.scope import Handler, Projection, Select,
 from aurora_mysql.postgresql.translate.set_functions import translate_any_function
 from aurora_mysql.postgresql.translate.set_operations import translate_ctes
 from aurora_mysql.postgresql.translate.tables import translate_stored_column
+from aurora_mysql.postgresql.translate.ties import list_ties
 from aurora_mysql.postgresql.translate.values import Value, fail_if
 from aurora_mysql.postgresql.translate.windows import translate_window_function
 from aurora_mysql.postgresql.tree import WITH_TIES, Node
@@ -50,21 +52,22 @@ def translate_query(parent: SqlScope, query: Node) -> Select:
     scope = parent.enter(query)
     prefix = translate_ctes(scope)
     clauses = translate_rows(scope)
-    if any(query.get(field) for field in ("hasAggs", "groupClause", "groupingSets", "havingQual")):
+    if is_grouped(query):
         scope = replace(scope, grouping=aggregates.start_grouping(scope))
     projection = Projection(scope.translation)
     columns, keys = _translate_targets(scope, projection)
+    ties = list_ties(scope, projection, keys)
     if scope.grouping:
         having = f" WHERE {scope.translate_sql(query['havingQual'])}" if query["havingQual"] else ""
         clauses = f" FROM {aggregates.finish_grouping(query, scope.grouping, clauses)}{having}"
     if not any(query.get(field) for field in ("distinctClause", "sortClause", "limitCount", "limitOffset")):
         inherited = () if scope.grouping or query.get("hasTargetSRFs") else scope.input_order
-        order = [(projection.add_sql(key), direction) for key, direction in inherited]
+        order = ties or [(projection.add_sql(key), direction) for key, direction in inherited]
         return Select(projection.to_source(clauses, prefix), columns, order)
     order = list_sort_keys(scope.translation, _list_sort_clauses(query), keys)
-    select = Select(projection.to_source(clauses), columns, order)
+    select = Select(projection.to_source(clauses), columns, order + ties)
     if query["distinctClause"]:
-        select = _remove_duplicates(scope, select, keys)
+        select = _remove_duplicates(scope, select, keys, keeps_first=query["hasDistinctOn"] or bool(ties))
     return _add_step(scope, select, _format_order_and_limit(scope, select), prefix)
 
 
@@ -99,10 +102,10 @@ def _add_step(scope: SqlScope, select: Select, clauses: str, prefix: str = "", q
     return Select(step.to_source(f" FROM {select.source}{clauses}", prefix, quantifier), columns, order)
 
 
-def _remove_duplicates(scope: SqlScope, select: Select, values: Mapping[int, Value]) -> Select:
+def _remove_duplicates(scope: SqlScope, select: Select, values: Mapping[int, Value], *, keeps_first: bool) -> Select:
     references = scope.find_targets(scope.query["distinctClause"])
     keys = ", ".join(make_equality_key(scope.translation, values[reference]) for reference in references)
-    if not scope.query["hasDistinctOn"]:
+    if not keeps_first:
         return _add_step(scope, select, "", quantifier=f"DISTINCT ON ({keys}) ")
     return _add_step(scope, select, f" QUALIFY row_number() OVER (PARTITION BY {keys}{format_order(select.order)}) = 1")
 

@@ -48,8 +48,8 @@ def build_locking_query(scope: Scope, mode: LockMode, *, skips: bool, waits: boo
     items = level.bind_all(list_targets(scope.tree))
     select = finish_query(level, select, [item.expr for item in items])
     # Sorting would lock the rows beyond LIMIT too.
-    is_sorted = level.binding.planner.plan(select).count_sorted(select.order) == len(select.order)
-    if not is_sorted:
+    order = (*select.order, *select.input_order)
+    if level.binding.planner.plan(select).count_sorted(order) < len(order):
         raise NeedsDuckDB
     program = _compile_locking(level, select, scope.index, mode, skips=skips, waits=waits)
     columns = [item.type.describe_result() for item in items]

@@ -47,7 +47,7 @@ class InsertPlan:
         #: For each row and column, whether an expression gives the value.
         self._masks = [[self._is_given(at, node) for at, node in enumerate(row)] for row in rows]
         nodes = [node for row, mask in zip(rows, self._masks, strict=True) for at, node in enumerate(row) if mask[at]]
-        self._query = _extract_query(scope.statement.sql) if "subquery" in source else None
+        self._query = extract_query(scope.statement.sql) if "subquery" in source else None
         columns = [(n["varno"], n["varattno"]) for n in walk(nodes if self._query else None) if n["node"] == "VAR"]
         self._values = Expressions(scope, nodes, {key: itemgetter(key[1] - 1) for key in columns})
         self._rows, self.is_short = rows, len(scope.statement.sql) <= MAX_INLINE_CHARS
@@ -113,7 +113,7 @@ def _decode_row(message: bytes) -> Row:
     return tuple([None if value is None else value.decode() for value in split_values(message)])
 
 
-def _extract_query(sql: str) -> str:
+def extract_query(sql: str) -> str:
     """Return the query of INSERT as a statement of its own, so that the mirror can run it if it reads no table."""
     tokens = [*tokenize(sql), *[Token("symbol", ";", len(sql))] * 3]
     words = [token.keyword for token in tokens]

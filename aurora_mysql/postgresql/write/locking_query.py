@@ -28,6 +28,7 @@ from aurora_mysql.postgresql.rows.expressions import Expressions, Scope
 from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
+from aurora_mysql.postgresql.tree import NOWAIT, SKIP_LOCKED
 from aurora_mysql.postgresql.write.command import build_locking_query
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import Sighting, describe_conflict, follow_row
@@ -37,7 +38,6 @@ from aurora_mysql.redo.record import Row
 #: By LockClauseStrength, from 1.
 _CLAUSES = ("FOR KEY SHARE", "FOR SHARE", "FOR NO KEY UPDATE", "FOR UPDATE")
 _MODES: tuple[LockMode, ...] = ("KS", "S", "U", "X")
-_SKIP_LOCKED, _NOWAIT = 1, 2
 #: A query with LIMIT first reads this many further rows, for those that are locked or gone.
 _SPARE_ROWS = 64
 
@@ -103,7 +103,7 @@ class LockingQuery:
 
     def build_command(self, session: Session) -> PostgresqlCommand:
         mode, policy = self._marks[0].mode, self._marks[0].wait_policy
-        return build_locking_query(self._scope, mode, skips=policy == _SKIP_LOCKED, waits=policy != _NOWAIT)
+        return build_locking_query(self._scope, mode, skips=policy == SKIP_LOCKED, waits=policy != NOWAIT)
 
     async def _lock(self, session: Session, tx: Transaction, params: Parameters, wanted: int | None) -> list[Row]:
         limit = None if wanted is None else wanted + _SPARE_ROWS
@@ -138,9 +138,9 @@ class LockingQuery:
         for mark in self._marks:
             if None in (key := mark.get_key(candidate)):
                 raise PgError("0A000", "FOR UPDATE cannot be applied to the nullable side of an outer join")
-            skips = mark.wait_policy == _SKIP_LOCKED
+            skips = mark.wait_policy == SKIP_LOCKED
             row = await get_for_update(
-                tx, mark.table, key, mode=mark.mode, nowait=mark.wait_policy == _NOWAIT, skip_locked=skips
+                tx, mark.table, key, mode=mark.mode, nowait=mark.wait_policy == NOWAIT, skip_locked=skips
             )
             if not mark.wait_policy and tx.engine.visible_lsn > seen.last_lsn:
                 _, row = await follow_row(tx, mark.table, mark.get_row(candidate), seen, mark.mode)

@@ -35,7 +35,8 @@ class SubstatementPlan:
     before: str
     after: str
 
-    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+    async def analyse(self, session: Session) -> tuple[Statement, Statement]:
+        """Return the part, and the rest, which takes the part's rows as a further parameter."""
         param_types = self.statement.param_types
         try:
             part = await session.analyse(self.sql, param_types)
@@ -49,11 +50,14 @@ class SubstatementPlan:
             for at, field in enumerate(part.fields or ())
         ]
         source = f"SELECT {', '.join(columns)} FROM pg_catalog.jsonb_array_elements(${len(param_types) + 1}) r"
-        rest = await session.analyse(self.before + source + self.after, (*param_types, types.JSONB))
+        return part, await session.analyse(self.before + source + self.after, (*param_types, types.JSONB))
+
+    async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
+        part, rest = await self.analyse(session)
         if _rereads(part, rest):
             return await self._read_first(session, part, rest, params, formats)
         rows, limit = [], SizeLimit()
-        async with open_batches(await session.execute(part, params, [TEXT] * len(columns))) as batches:
+        async with open_batches(await session.execute(part, params, [TEXT] * len(part.fields or ()))) as batches:
             async for batch in batches:
                 limit.add_text(len(batch.data))
                 rows += decode_texts(batch)
