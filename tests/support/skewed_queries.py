@@ -8,6 +8,7 @@ from itertools import accumulate
 
 _COLUMNS = ("tenant", "status", "owner", "at", "ref")
 _PAIRS = (("tenant", "status"), ("tenant", "at"), ("status", "at"), ("owner", "status"), ("tenant", "owner"))
+_ORDERS = ("at", "at DESC", "id DESC", "owner", "owner DESC", "status DESC")
 _OWNER_INDEXES = ("PRIMARY", "region", "email")
 
 
@@ -72,6 +73,8 @@ class SkewedTables:
         value, other = self._choose_value(position), self._choose_value(position)
         if column == "at":
             return rng.choice([f"i.at > {value}", f"i.at < {value}", f"i.at BETWEEN {value} AND {value} + 20"])
+        if column == "status" and rng.random() < 0.2:
+            return f"i.status <> {value!r}"
         if column == "ref" and rng.random() < 0.5:
             return f"i.ref LIKE '{value[: rng.randrange(1, 4)]}%'"
         return f"i.{column} IN ({value!r}, {other!r})" if rng.random() < 0.2 else f"i.{column} = {value!r}"
@@ -89,7 +92,9 @@ class SkewedTables:
             conditions += ["o.id = i.owner", of_owner]
         elif rng.random() < 0.1:
             conditions.append(f"i.owner IN (SELECT o.id FROM owner o WHERE {of_owner})")
-        order = rng.choice(["", "", "ORDER BY i.at DESC", "ORDER BY i.at", "ORDER BY i.id DESC", "ORDER BY i.owner"])
+        elif rng.random() < 0.1:
+            conditions.append(f"EXISTS (SELECT * FROM owner o WHERE o.id = i.owner AND {of_owner})")
+        order = f"ORDER BY i.{rng.choice(_ORDERS)}" if rng.random() < 0.67 else ""
         limit = rng.choice(["", "LIMIT 1", "LIMIT 10", "LIMIT 25", "LIMIT 10 OFFSET 40"]) if order else ""
         items = "COUNT(*), SUM(i.n)" if not order and rng.random() < 0.4 else "i.id, i.n"
         return SkewedQuery(items, " AND ".join(conditions), order, limit, is_join)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from copy import copy
 from dataclasses import replace
 from functools import partial
+from operator import itemgetter
 
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.plan.joins import AccessPlanner, BlockPlan, Loop, Loops
@@ -71,11 +72,23 @@ def _list_variants(plan: BlockPlan, start: int, rate_stop: EarlyStop, is_coverin
         own = [first.with_searches(searches), *map(copy, inner)]  # EXPLAIN tells the loops of candidates apart
         return replace(plan, loops=Loops(plan.loops.filters, [*loops[:start], *own]))
 
-    ratings = {one: rate_stop(use(one)) for one in (first.search, *first.search.others)}
+    ratings = dict(
+        max(((one, rate_stop(use(one))) for one in _list_directions(search)), key=itemgetter(1))
+        for search in (first.search, *first.search.others)
+    )
     groups: dict[Search | None, list[Search]] = {}
     for search in _drop_dominated(list(ratings.items()), partial(is_covering, first)):
         groups.setdefault(search if ratings[search] or search.has_subquery else None, []).append(search)
     return [use(*searches) for searches in groups.values()]
+
+
+def _list_directions(search: Search) -> Iterator[Search]:
+    """Yield a search, and if it is a backward one, the same with its ties in ascending order."""
+    yield search
+    declared = search.index.positions[: search.index.declared]
+    is_within = all(one.position in declared for one in search.list_restrictions())
+    if search.backwards and search.is_ordered and is_within and not search.index.is_primary:
+        yield replace(search, tie_parts=len(declared))
 
 
 def _drop_dominated(

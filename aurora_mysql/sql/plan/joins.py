@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import islice
 
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource, list_sources
@@ -16,14 +17,14 @@ from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, Merged, r
 from aurora_mysql.sql.plan.merging import Flattener, Nest
 from aurora_mysql.sql.plan.pushdown import push_conditions
 from aurora_mysql.sql.plan.restrictions import RestrictionFinder
-from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, rank_search
+from aurora_mysql.sql.plan.searches import Search, WantedOrder, choose_search, list_searches_with, rank_search
 from aurora_mysql.sql.type_rules import types
 
 #: A query with more equalities gets no conclusions from them, which take quadratic time.
 _MAX_EQUALITIES = 64
 #: Up to this many tables, a join may also start with a table that has no condition of its own, or with one that has.
 _MAX_SMALL_JOIN, _MAX_REORDERED_JOIN = 3, 12
-_MAX_OTHER_ORDERS = 3
+_MAX_OTHER_ORDERS = _MAX_UNRANKED = 3
 
 
 @dataclass(slots=True, eq=False)
@@ -363,7 +364,10 @@ class _LoopOrderer:
             columns.append((column[1], descends))
         wanted_order = WantedOrder(columns, self._wanted_order.is_limited, self._wanted_order.for_groups)
         conditions = [one for one in searchable if member in self._find_owners(one)]
-        search = choose_search(member, *finder.list_alternatives(conditions), count, wanted_order)
+        common, alternatives = finder.list_alternatives(conditions)
+        search = choose_search(member, common, alternatives, count, wanted_order)
+        for options in () if search.is_obvious else islice(finder.list_unranked(conditions), _MAX_UNRANKED):
+            search.others = [*search.others, *list_searches_with(member, common, options, wanted_order)]
         if len(pending) == 1:
             return (1,), search
         rank, is_narrow = rank_search(search, count, wanted_order), search.is_narrow

@@ -8,6 +8,7 @@ from typing import Literal
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
@@ -35,7 +36,8 @@ _ROLES: dict[str, tuple[Role, Role]] = {
 class Restriction:
     """Limits a column. It is "equal" to one of `values`, of the first column of `query`, or of a list parameter.
 
-    `condition` is set if a search for exactly these values makes that condition true.
+    `condition` is set if a search for exactly these values makes that condition true. A "low" one without a value
+    excludes only NULL.
 
     With the role "terms", `lookup` finds the rows instead. Its value may be followed by a condition for that.
     """
@@ -48,6 +50,8 @@ class Restriction:
     list_index: int | None = None
     condition: Expr | None = None
     lookup: tree.IndexLookup | None = None
+    #: It is one side of `<>`.
+    is_inequality: bool = False
 
     @property
     def is_one_value(self) -> bool:
@@ -118,6 +122,34 @@ class RestrictionFinder:
             if all(options) and len(options) * len(alternatives) <= _MAX_ALTERNATIVES:
                 alternatives = [[*earlier, *option] for earlier in alternatives for option in options]
         return common, alternatives if len(alternatives) > 1 else []
+
+    def list_unranked(self, conditions: Sequence[Expr]) -> Iterator[list[Restriction]]:
+        """Yield the restrictions of `<>`, IS NOT NULL and EXISTS, as lists of which one holds.
+
+        They select few rows only if the data is skewed, so the reference plan doesn't use them.
+        """
+        for condition in conditions:
+            match resolve(condition, self._merged):
+                case tree.Comparison(operator="<>", operands=(column, value), collation=collation):
+                    for one in self._apply(Restriction(0, "equal", (value,), is_included=False), column, collation):
+                        if one.values[0] is value and one.position not in self._source.table.key_positions:
+                            yield [replace(one, role=role, is_inequality=True) for role in _ROLES["<"]]
+                case tree.Call(opcode={"logic": "not"}, operands=(test,)):
+                    for one in self._restrict(resolve(test, self._merged), test):
+                        if one.role == "null_safe" and one.values[0].type.kind == "null":
+                            yield [Restriction(one.position, "low", is_included=False)]
+                case tree.Exists(query=Select(groups=None) as query):
+                    yield from ([one] for one in self._restrict_by_subquery(query))
+
+    def _restrict_by_subquery(self, query: Select) -> Iterator[Restriction]:
+        """Conclude `a IN (SELECT b FROM t WHERE c)` from `EXISTS (SELECT * FROM t WHERE b = a AND c)`."""
+        tests = [part for condition in query.where for part in split_conjuncts(condition)]
+        own = tuple(filter(self._is_known, tests))
+        for test in tests if own else ():
+            if isinstance(test, tree.Comparison) and test.operator == "=":
+                for column, value in (test.operands, test.operands[::-1]):
+                    values = Select(sources=query.sources, where=own, items=(value,))
+                    yield from self._apply(Restriction(0, "equal", query=values), column, test.collation)
 
     def _list_options(self, condition: tree.Or) -> list[Alternative]:
         options = []

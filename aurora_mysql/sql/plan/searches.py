@@ -81,6 +81,10 @@ class Search:
     #: Entries that agree in this many columns form a run. See `distinct_keys.py`, and `Needed` in `exec/plan.rs`.
     run_parts: int = 0
     needed: Literal["All", "First", "Extremes"] = "All"
+    #: Unless this is 0, only this many columns of a backward search descend.
+    tie_parts: int = 0
+    #: The primary key orders the ties of this search's query, so that another search can stop at LIMIT.
+    has_ties_in_key_order: bool = False
 
     def __post_init__(self) -> None:
         self.index, self.ranges = self.scans[0][0], list[Range]()
@@ -124,7 +128,7 @@ class Search:
         table, fixed = self.table, self.fixed
         if self.is_one_row:
             return []
-        if (self.index.is_primary or len(self.scans) > 1) and not self.is_ordered:
+        if (self.index.is_primary or len(self.scans) > 1 or self.has_ties_in_key_order) and not self.is_ordered:
             directions = [False] if table.key_index is None else [part.descending for part in table.key_index.parts]
             return [pair for pair in zip(table.key_positions, directions, strict=True) if pair[0] not in fixed]
         return [(position, self.backwards) for position in self.index.positions if position not in fixed]
@@ -141,7 +145,7 @@ class Search:
         for position in (at for at in index.positions if at not in fixed):
             if not has_stored_order(self.table, position):
                 return order, False
-            order.append((position, self.backwards))
+            order.append((position, self.backwards and position in index.positions[: self.tie_parts or None]))
         return order, True
 
     def list_satisfied(self) -> set[Expr]:
@@ -198,9 +202,24 @@ def choose_search(
     best.usable = usable
     if not best.is_ordered:
         best.backwards = bool(order := best.list_order()) and all(descends for _, descends in order)
+        is_top_n = wanted_order.is_limited and not wanted_order.for_groups
+        best.has_ties_in_key_order = is_top_n and any(one.is_ordered for one in best.others)
     if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
         best.index, best.scans = known.key, ((known.key, best.scans[0][1]),)
     return best
+
+
+def list_searches_with(
+    source: TableSource, common: Alternative, options: Sequence[Restriction], wanted_order: WantedOrder
+) -> Iterator[Search]:
+    """Yield the searches that have a range for each of `options`, which restrict the same column."""
+    for index in describe_indexes(source.table).ordered:
+        if options[0].position in index.positions[: index.declared] and source.hints.allows(index.name, "JOIN"):
+            ranges = tuple(_match(index, [*common, one]) for one in options)
+            if all(one in each.restrictions for one, each in zip(options, ranges, strict=True)):
+                search = Search(source.table, ((index, ranges),), usable=(index.name,))
+                _apply_order(search, wanted_order)
+                yield search
 
 
 def _list_further(

@@ -130,6 +130,8 @@ class BlockCompiler:
         """Return 2 if LIMIT ends the loops of a plan, 1 if they must first complete a run of ties, and else 0."""
         if not self._is_limited:
             return 0
+        if self._compiler.locks is not None and any(one.search and one.search.tie_parts for one in plan.loops.loops):
+            return 0  # a locking cursor has only one direction
         if (sorted_terms := plan.count_sorted(self._first_order)) == len(self._first_order):
             return 2
         return int(sorted_terms > 0 and not self._select.having and not self._select.distinct)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from aurora_mysql.sql.bound_tree.tree import Source, TableSource
+from aurora_mysql.sql.bound_tree.query_tree import Select
+from aurora_mysql.sql.bound_tree.tree import Exists, InQuery, Source, TableSource
 from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
-from aurora_mysql.sql.plan.candidates import EarlyStop
+from aurora_mysql.sql.plan.candidates import EarlyStop, add_alternatives
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops
 from aurora_mysql.sql.plan.searches import Search
 
@@ -41,14 +42,15 @@ class ChoiceCompiler:
         code, compiler, scanned = self._code, self._compiler, list[set[int]]()
         self._loops.fill_derived_tables(self._nests[0], only_volatile=False)
         buffer, earlier_scans = code.make_buffer(), code.scanned_tables
+        pairs = list(zip(self._candidates, self._nests, strict=True))
         with compiler.forgetting(), code.skippable() as end:
-            described = [self._describe(nest) for nest in self._nests]
+            described = [self._describe(nest, stops_early=bool(rate_stop(plan))) for plan, nest in pairs]
             for one in (one for candidate in described for one in candidate["loops"]):
                 one["probes"] = list(one["probes"])
             choice = {"probes": self._probes, "candidates": described, "wanted": wanted, "matches": self.matches}
             code.emit("Choose", choice)
-            for plan, nest, candidate in zip(self._candidates, self._nests, described, strict=True):
-                candidate["stops_early"], code.scanned_tables = bool(rate_stop(plan)), set()
+            for (plan, nest), candidate in zip(pairs, described, strict=True):
+                code.scanned_tables = set()
                 compiler.planner.note_plan(plan, code.place(candidate["start"]))
                 code.emit("Clear", buffer)
                 emit_rows(plan, nest, partial(self._append, buffer, live, code.make_variable(0), wanted, end))
@@ -65,17 +67,29 @@ class ChoiceCompiler:
             self._code.emit("Increment", count, 1)
             self._code.emit("JumpIf", "True", self._code.compute("Compare", ">=", count, wanted), end)
 
-    def _describe(self, nest: Loops) -> Data:
+    def _describe(self, nest: Loops, *, stops_early: bool) -> Data:
+        earlier = self._list_subquery_reads(nest.loops[0])
         loops = [
             {
                 "table": source.table.id if isinstance(source, TableSource) else None,
+                "probes": self._numbers.setdefault(source, {}).values(),  # later candidates add to this view
                 "reads": self._describe_reads(source, loop),
-                "probes": self._numbers[source].values(),  # later candidates add to this view
-                "is_optional": loop not in nest.loops,
+                "subqueries": sum(isinstance(one, InQuery | Exists) for one in loop.filters),
+                "is_optional": loop not in nest.loops and (source, loop) not in earlier,
             }
-            for source, loop in nest.list_reads()
+            for source, loop in (*earlier, *nest.list_reads())
         ]
-        return {"start": self._code.make_label(), "end": self._code.make_label(), "loops": loops}
+        start, end = self._code.make_label(), self._code.make_label()
+        return {"start": start, "end": end, "loops": loops, "stops_early": stops_early and not earlier}
+
+    def _list_subquery_reads(self, loop: Loop) -> list[tuple[Source, Loop]]:
+        """Return the loops of the subquery whose values `loop` searches, which cost as much as outer loops."""
+        for one in loop.search.list_restrictions() if loop.search else ():
+            if isinstance(one.query, Select):
+                plan = add_alternatives(self._compiler.planner.plan(one.query))
+                self._compiler.merged.update(plan.merged)
+                return list(plan.loops.list_reads())
+        return []
 
     def _describe_reads(self, source: Source, loop: Loop) -> Data:
         if not isinstance(source, TableSource):

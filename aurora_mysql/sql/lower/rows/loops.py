@@ -74,7 +74,7 @@ class LoopCompiler:
         compiler = self._compiler
         for value in [value for search in searches for one in search.list_restrictions() for value in one.values]:
             compiler.known[value] = compiler.compile(value)
-        return [compile_search(compiler, source, one, wanted, len(self._registers[source])) for one in searches]
+        return [compile_search(compiler, source, one, wanted, len(self._registers.get(source, ()))) for one in searches]
 
     def _add_reading(self, loop: Loop, search: Search, described: Data) -> None:
         planner, merged, (scan,) = self._compiler.planner, self._compiler.merged, described["scans"]

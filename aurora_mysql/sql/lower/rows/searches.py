@@ -56,10 +56,13 @@ def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> 
 
 
 def _compile_range(compiler: ExpressionCompiler, searched: Range) -> Data:
-    bounds = {"low": searched.low, "high": searched.high}
+    skips_nulls = searched.low is not None and not searched.low.values
+    bounds = {"low": None if skips_nulls else searched.low, "high": searched.high}
     return {
         "prefix": [_compile_choices(compiler, one) for one in searched.prefix],
         **{name: [compiler.compile(one.values[0]), one.is_included] for name, one in bounds.items() if one},
+        "skips_nulls": skips_nulls,
+        "is_inequality": any([one.is_inequality for one in searched.restrictions]),
         "starts_with": searched.starts_with and compiler.compile(searched.starts_with.values[0]),
     }
 
@@ -102,6 +105,8 @@ def compile_search(
     is_scanned = not search.is_restricted and wanted is None and search.needed == "All"
     code.use_table(TableUse(search.table, is_scanned, is_fetched, bool(inverted)))
     described = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
+    if search.tie_parts:
+        described["tie_parts"] = search.tie_parts
     if compiler.locks is not None:
         supplied = SuppliedSearch(search, width, is_fetched)
         return {**described, "locking": _describe_locking(compiler, compiler.locks[source], supplied, scans[0])}

@@ -53,3 +53,33 @@ def test_chosen_plan_reads_about_as_few_rows_as_the_best_hinted_one(connection, 
             if chosen > 3 * best + SPARE_ROWS:
                 worse.append(f"{chosen} rows against {best}: {hinted}")
     assert len(worse) <= QUERIES // 100, "\n".join(worse)
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "state <> 'done'",
+        "kind <> 'plain'",
+        "ended_at IS NOT NULL",
+        "EXISTS (SELECT * FROM job other WHERE other.parent = job.id AND other.state = 'new')",
+    ],
+)
+def test_condition_that_excludes_the_common_value_reads_few_rows(connection, condition):
+    query(connection, "DROP TABLE IF EXISTS job")
+    query(
+        connection,
+        "CREATE TABLE job (id INT PRIMARY KEY, parent INT, state VARCHAR(9), kind ENUM('z', 'plain', 'a'), "
+        "ended_at DATE, KEY (state), KEY (kind), KEY (ended_at), KEY (parent))",
+    )
+    rows = [f"({at}, {at}, 'done', 'plain', NULL)" for at in range(10, 1000)]
+    rows += ["(1, 50, 'new', 'z', '2026-01-02')", "(2, 9, 'failed', 'a', '2026-01-01')", "(3, 9, NULL, NULL, NULL)"]
+    rows += ["(4, 9, 'DÖNE', 'z', NULL)", "(5, 9, 'done ', 'a', NULL)", "(6, 9, '', 'a', NULL)"]
+    query(connection, f"INSERT INTO job VALUES {', '.join(rows)}")
+    sql = f"SELECT * FROM job WHERE {condition}"
+    scanned = sql.replace("job", "job USE INDEX ()", 1)
+    assert query(connection, sql) == query(connection, scanned) == query(connection, in_duckdb(sql)) != []
+    assert count_rows_read(connection, sql) < 10
+    # This text has the sort key of 'done', but is not equal to it.
+    for change in ("BEGIN", "UPDATE job SET state = 'done\x01' WHERE id = 500", "COMMIT"):
+        query(connection, change)
+        assert query(connection, sql) == query(connection, scanned)

@@ -48,6 +48,8 @@ struct Loop {
     /// All probes of the table. No more of its rows than one of them finds pass the conditions.
     probes: Vec<usize>,
     is_optional: bool,
+    /// The number of its filters that run a subquery, which takes at least two reads.
+    subqueries: usize,
 }
 
 #[derive(Deserialize)]
@@ -298,7 +300,7 @@ impl<'a> Execution<'a, '_> {
                 _ if depth > 0 && (!is_lookup || one.table.is_none()) => read_rows.min(1) as f64,
                 _ => read_rows.min(fewest.unwrap_or(read_rows)) as f64,
             };
-            all_reads += rows * (1.0 + read_rows as f64);
+            all_reads += rows * (1.0 + (read_rows * (1 + 2 * one.subqueries)) as f64);
             rows *= if one.is_optional { passed.max(1.0) } else { passed };
             is_lower_bound |= is_cut;
         }

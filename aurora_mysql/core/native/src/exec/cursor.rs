@@ -8,6 +8,8 @@ use super::machine::{Cursor, Execution};
 use super::page::{Page, Progress};
 use super::plan::{CursorId, Index, Search};
 use crate::context::{Attempt, Declined, TableSnapshot};
+use crate::key::{AFTER_PREFIX, take_prefix};
+use crate::store::reader::Stop;
 use crate::store::scan::KeyRange;
 use crate::value::Value;
 
@@ -34,6 +36,8 @@ struct Unread {
     ranges: Vec<KeyRange>,
     /// The ranges whose keys a union still has to find, each with the number of its scan.
     united: Vec<(usize, KeyRange)>,
+    /// For `Search::tie_parts`, the ranges that follow those of `ranges`.
+    later: Vec<KeyRange>,
     page_rows: usize,
     progress: Progress,
 }
@@ -55,9 +59,9 @@ impl<'a> TableCursor<'a> {
     /// Estimates the entries that follow the current page. The count may stop at `limit`.
     pub fn count_unread(&self, limit: usize) -> crate::error::Result<usize> {
         let Some((search, unread)) = &self.rest else { return Ok(0) };
-        let Unread { snapshot: TableSnapshot { store, table, .. }, ranges, .. } = &**unread;
-        let (stride, mut count) = (ranges.len().div_ceil(MAX_COUNTED_RANGES).max(1), 0);
-        for range in ranges.iter().step_by(stride) {
+        let Unread { snapshot: TableSnapshot { store, table, .. }, ranges, later, .. } = &**unread;
+        let (stride, mut count) = ((ranges.len() + later.len()).div_ceil(MAX_COUNTED_RANGES).max(1), 0);
+        for range in ranges.iter().chain(later).step_by(stride) {
             let wanted = (limit - count).div_ceil(stride);
             count += stride * store.count_entries(table, search.scans[0].index.number, range, wanted)?.unwrap_or(0);
             if count >= limit {
@@ -101,7 +105,8 @@ impl<'a> Execution<'a, '_> {
         };
         let page_rows = state.count_wanted(search).saturating_sub(to_count).clamp(1, MAX_PAGE_ROWS);
         let progress = Progress::new(to_count, state.has_ambiguous_text(&search.scans[0]));
-        let unread = Unread { snapshot, ranges, united, page_rows, progress };
+        let later = if search.tie_parts > 0 { std::mem::take(&mut ranges) } else { Vec::new() };
+        let unread = Unread { snapshot, ranges, united, later, page_rows, progress };
         Ok(Some(TableCursor { rows: &[], rest: Some((search, Box::new(unread))) }))
     }
 
@@ -135,11 +140,14 @@ impl<'a> Execution<'a, '_> {
         if !unread.united.is_empty() {
             return self.unite_keys(search, unread).map(|()| 0);
         }
+        if unread.ranges.is_empty() {
+            self.split_at_ties(search, unread)?;
+        }
         let index = match &search.scans[..] {
             [scan] => &scan.index,
             scans => &Index { table: scans[0].index.table, number: 0, parts: Vec::new(), is_whole_key: true },
         };
-        let Unread { snapshot, ranges, page_rows, progress, .. } = &mut **unread;
+        let Unread { snapshot, ranges, later, page_rows, progress, .. } = &mut **unread;
         let page = self.view_index(snapshot, index, |view, state| {
             Page::read(view, state, search, index, ranges, progress, *page_rows)
         })?;
@@ -156,10 +164,34 @@ impl<'a> Execution<'a, '_> {
             self.check_order(index, cursor.rows, true)?;
         }
         *page_rows = (cursor.rows.len() * PAGE_GROWTH).clamp(*page_rows, MAX_PAGE_ROWS);
-        if ranges.is_empty() {
+        if ranges.is_empty() && later.is_empty() {
             cursor.rest = None;
         }
         Ok(page.counted)
+    }
+
+    /// Takes the next range from the end of the later ones: either one run of ties, or entries that have no ties.
+    fn split_at_ties(&mut self, search: &Search, unread: &mut Unread) -> Attempt<()> {
+        let Some(mut range) = unread.later.pop() else { return Ok(()) };
+        let (mut last, mut runs, mut has_stopped) = (Vec::new(), 0, false);
+        self.view_index(&unread.snapshot, &search.scans[0].index, |view, _| {
+            view.walk(&range, true, |entry| {
+                let run = take_prefix(entry.bytes, search.tie_parts).ok_or(Stop::Declined)?;
+                runs += usize::from(run != last);
+                has_stopped = run == last || runs > unread.page_rows;
+                run.clone_into(&mut last);
+                Ok(!has_stopped)
+            })
+        })?;
+        unread.progress.is_in_ties = runs == 1;
+        if let (KeyRange::Between(start, _), true) = (&mut range, has_stopped) {
+            let boundary = if runs == 1 { last } else { [&last, &AFTER_PREFIX[..]].concat() };
+            if boundary > *start {
+                unread.later.push(KeyRange::Between(std::mem::replace(start, boundary.clone()), boundary));
+            }
+        }
+        unread.ranges.push(range);
+        Ok(())
     }
 
     /// Finds some primary keys of a union, without their rows. After the last one, it sorts them.

@@ -477,6 +477,12 @@ impl<'a> Execution<'a, '_> {
     /// Opens a cursor, or returns the request for the rows of a table that is not in the row store.
     pub fn seek(&mut self, at: CursorId, search: &'a Search) -> Attempt<Option<Request<'a>>> {
         self.trace_seek(at, search)?;
+        let scan = &search.scans[0];
+        if scan.ranges[0].is_inequality
+            && let Ok(snapshot) = self.get_snapshot(&scan.index)
+        {
+            self.update_own_index(&snapshot, &scan.index)?; // The ranges depend on the texts of the own rows too.
+        }
         self.state.loops[at] = LoopProgress::new(self.state.count_wanted(search));
         let opened = match &search.locking {
             Some(locking) => self.open_locking(search, locking)?.map(|cursor| Cursor::Locking(Box::new(cursor))),

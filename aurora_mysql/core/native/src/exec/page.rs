@@ -36,6 +36,8 @@ pub struct Progress {
     has_minimum: bool,
     /// Some run or group was long enough to search for its end.
     pub has_skipped: bool,
+    /// The ranges have the entries of `Search::tie_parts` that are read forwards.
+    pub is_in_ties: bool,
 }
 
 impl Progress {
@@ -91,7 +93,8 @@ impl<'a> Page<'a> {
     ) -> Read<Self> {
         let (mut reading, whole_rows) = (&search.reading, Reading::default());
         if progress.is_ambiguous || view.reader.is_ambiguous() {
-            (reading, *progress) = (&whole_rows, Progress::new(0, true));
+            (reading, *progress) =
+                (&whole_rows, Progress { is_in_ties: progress.is_in_ties, ..Progress::new(0, true) });
         }
         let page = Self { rows: ArenaVec::new_in(state.arena), counted: 0, has_cut_keys: false };
         let (size_bytes, entries, cut_key, resume, row) = Default::default();
@@ -99,7 +102,7 @@ impl<'a> Page<'a> {
             view,
             state,
             reading,
-            backwards: search.backwards,
+            backwards: search.backwards && !progress.is_in_ties,
             index,
             progress,
             page,

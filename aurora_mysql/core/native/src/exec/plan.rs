@@ -159,6 +159,9 @@ pub struct Search {
     /// If there are any, their union takes the place of `scans`, in the order of the stored key.
     pub inverted: Vec<InvertedScan>,
     pub backwards: bool,
+    /// Unless this is 0, a backward search without locks returns the entries that agree in this many parts forwards.
+    #[serde(default)]
+    pub tie_parts: usize,
     /// The query probably stops after this many rows.
     pub wanted: Option<Register>,
     /// Finds the rows by a whole primary key if the table is not in the row store.
@@ -277,6 +280,9 @@ pub struct Range {
     pub low: Option<(Register, bool)>,
     pub high: Option<(Register, bool)>,
     pub starts_with: Option<Register>,
+    /// The bound comes from `<>`, which an unequal text with the same sort key passes too.
+    #[serde(default)]
+    pub is_inequality: bool,
     /// Leaves out the NULLs of the next column, as any of the limits does.
     #[serde(default)]
     pub skips_nulls: bool,

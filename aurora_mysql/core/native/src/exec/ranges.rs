@@ -7,6 +7,7 @@ use super::{ROW_WORK, Row};
 use crate::collation::trim_spaces;
 use crate::context::{Attempt, Declined};
 use crate::key::{self, AFTER_PREFIX};
+use crate::store::Table;
 use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::KeyRange;
 use crate::value::{Kind, Value};
@@ -148,10 +149,12 @@ impl<'a> State<'a> {
         let (part, prefix) = (&index.parts[prefix.len()], encode_key(index, prefix)?);
         let mut start = [&prefix, &[key::AFTER_NULL][..]].concat();
         let mut end = [&prefix, &AFTER_PREFIX[..]].concat();
-        if let Some(low) = range.low {
+        let widens = range.is_inequality && limits.iter().flatten().any(|&at| self.is_ambiguous(index, part, at));
+        let widen = |(register, is_included): (Register, bool)| (register, is_included || widens);
+        if let Some(low) = range.low.map(widen) {
             start = self.encode_bound(&prefix, part, low, Rounding::Ceiling)?;
         }
-        if let Some(high) = range.high {
+        if let Some(high) = range.high.map(widen) {
             end = self.encode_bound(&prefix, part, high, Rounding::Floor)?;
         }
         if let Some(Value::Text(text) | Value::Bytes(text)) = range.starts_with.map(|at| self.registers[at]) {
@@ -164,6 +167,15 @@ impl<'a> State<'a> {
             (start, end) = (start.max(first), end.min(after));
         }
         Ok((start < end).then_some(KeyRange::Between(start, end)))
+    }
+
+    /// Returns true if an index may have a text that is unequal to that of a register, but has the same sort key.
+    fn is_ambiguous(&self, index: &Index, part: &KeyPart, at: Register) -> bool {
+        let (Some(collation), Value::Text(text)) = (part.collation, self.registers[at]) else { return false };
+        let snapshot = self.find_table(index.table).ok().and_then(|number| self.snapshots[number].as_ref());
+        let is_known = |table: &Table| table.has_exact_indexes() && table.is_built(index.number);
+        self.program.collations[collation].is_ambiguous(text)
+            || snapshot.is_none_or(|it| !is_known(&it.table) || it.table.schema().is_ambiguous(index.number))
     }
 
     /// Returns the start of a range, whose value is rounded up, or its end, whose value is rounded down.

@@ -30,6 +30,8 @@ class ExpressionWriter:
             sign = {"low": ">", "high": "<"}.get(one.role, "") + "=" * one.is_included
             if one.role == "prefix":
                 parts.append(f"{name} like {self._format(one.values[0].operands[0])}")
+            elif one.role == "low" and not one.values:
+                parts.append(f"{name} is not null")
             else:
                 parts.append(f"{name} {sign} {value}" if one.is_one_value else f"{name} in ({value})")
         return " and ".join(parts)
