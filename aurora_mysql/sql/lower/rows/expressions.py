@@ -66,6 +66,8 @@ class ExpressionCompiler(ABC):
         self.merged: dict[Source, Select] = {}
         self.fallbacks: Mapping[Expr, DuckDBCall] = {}
         self.parameters: dict[int, Register] = {}
+        #: Another execution may compute other values.
+        self.is_volatile = False
         self.locks: Mapping[tree.TableSource, Lock] | None = None
         self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
@@ -159,12 +161,17 @@ class ExpressionCompiler(ABC):
         fallback = None if expr.fallback is None else self.code.add_call(expr.fallback)
         return self.code.compute("Call", expr.opcode, self.compile_all(expr.operands), fallback)
 
+    def _compile_random(self, _: tree.Random) -> Register:
+        self.is_volatile = True
+        return self.code.compute("Random")
+
     def _compile_python_call(self, expr: tree.PythonCall) -> Register:
+        self.is_volatile |= expr.is_volatile or expr.is_stateful
         self.code.needs_python |= not expr.function.is_pure
         return self.request(expr.function, self.compile_all(expr.operands))
 
     def _compile_duckdb_call(self, expr: DuckDBCall) -> Register:
-        self.code.needs_python = True
+        self.code.needs_python = self.is_volatile = True
         return self.request(lower_single_node(expr), self.compile_all(expr.operands))
 
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:
@@ -332,7 +339,7 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     **dict.fromkeys((tree.And, tree.Or), ExpressionCompiler._compile_connective),
     tree.Constant: lambda compiler, expr: compiler.code.add_constant(expr.value),
     tree.Parameter: lambda compiler, expr: compiler.parameters.get(expr.index, expr.index),
-    tree.Random: lambda compiler, _: compiler.code.compute("Random"),
+    tree.Random: ExpressionCompiler._compile_random,
     tree.ColumnRef: ExpressionCompiler._compile_column,
     tree.RollupKey: ExpressionCompiler._compile_rollup_key,
     DuckDBCall: ExpressionCompiler._compile_duckdb_call,

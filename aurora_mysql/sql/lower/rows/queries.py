@@ -15,7 +15,7 @@ from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler, Buffer, Reg
 from aurora_mysql.sql.lower.rows.blocks import BlockCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
-from aurora_mysql.sql.plan.dependencies import VOLATILE, Input
+from aurora_mysql.sql.plan.dependencies import Input
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
 
@@ -118,18 +118,17 @@ def compile_query(
         raise NeedsDuckDB from None
     items = query.items if isinstance(query, Select) else ()
     text_results = frozenset(at for at, e in enumerate(items) if e.type.kind == "string")
-    return replace(code.finish(), text_results=text_results, is_repeatable=_is_repeatable(query, planner))
+    is_repeatable = locks is None and not compiler.is_volatile and _has_total_order(query, planner)
+    return replace(code.finish(), text_results=text_results, is_repeatable=is_repeatable)
 
 
-def _is_repeatable(query: Query, planner: AccessPlanner) -> bool:
-    """Return whether a query has several rows in a total order. DuckDB doesn't sort a large join of scanned tables."""
-    if not isinstance(query, Select) or query.groups or query.distinct or query.windows:
+def _has_total_order(query: Query, planner: AccessPlanner) -> bool:
+    """Return whether DuckDB is known to order all rows of a query. It doesn't sort a large join of scanned tables."""
+    if not isinstance(query, Select) or query.sources is None or query.groups or query.distinct or query.windows:
         return False
     plan = planner.plan(query)
     searches = [loop.search for _, loop in plan.loops.list_reads()]
-    if plan.merged or not all(one and (one.is_restricted or query.order or len(searches) == 1) for one in searches):
-        return False
-    return any(one and not one.is_one_row for one in searches) and VOLATILE not in planner.dependencies.find(query)
+    return not plan.merged and all(one and (one.is_restricted or query.order or len(searches) == 1) for one in searches)
 
 
 def compile_function(
