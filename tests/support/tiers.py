@@ -42,6 +42,7 @@ SMOKE = (
     "tests/clients/test_orm_application.py::test_orm_writes_reads_and_reflects",
     "tests/clients/test_orm_application.py::test_other_drivers[connector]",
     "tests/clients/test_prepared_statements.py",
+    "tests/cluster/test_streamed_results.py::test_results_of_every_size[tls-True-routing]",
     "tests/clients/test_tools.py::test_dump_of_databases_and_of_rows",
     "tests/cluster/test_temporary_cluster.py::test_reset_undoes_what_a_test_left_behind",
     # SQL, transactions and schema changes

@@ -131,10 +131,18 @@ def test_a_long_query_sees_the_rows_of_its_transaction(server, session):
     query(session, "ROLLBACK")
 
 
-def test_a_sort_that_needs_too_much_memory_runs_in_duckdb(server, session, wide):
-    sql = "SELECT a.id, LENGTH(a.s) FROM wide a, numbers b WHERE a.id >= 0 AND b.id < 25 ORDER BY a.id + b.id DESC LIMIT 1"
+def test_a_buffered_result_that_needs_too_much_memory_comes_from_duckdb(server, session, wide):
+    sql = "SELECT REPEAT(s, 20) FROM wide WHERE id < {} AND RAND() < 2"
+    with expect_duckdb(server):
+        assert len(query(session, sql.format(300))) == 300
     with expect_duckdb(server, "many_rows"):
-        assert query(session, sql) == [(WIDE_ROWS - 1, 2000)]
+        assert len(query(session, sql.format(2000))) == 2000
+
+
+def test_a_few_large_rows_are_streamed(server, session, wide):
+    with expect_duckdb(server):
+        rows = query(session, "SELECT REPEAT(s, 400) FROM wide WHERE id < 100")
+    assert [len(text) for (text,) in rows] == [800_000] * 100
 
 
 @pytest.mark.parametrize("first", [(), ("BEGIN",), ("SET transaction_isolation = 'READ-COMMITTED'", "BEGIN")])

@@ -15,7 +15,9 @@ use crate::value::Value;
 /// The limits on the rows and keys that one execution keeps, and all together. DuckDB can spill larger ones to disk.
 const MAX_KEPT_BYTES: usize = 32 << 20;
 const MAX_TOTAL_KEPT_BYTES: usize = 128 << 20;
-pub const MIN_COMPACTED_BYTES: usize = 1 << 20;
+/// An arena of this size stays in the processor's cache.
+const MIN_COMPACTED_BYTES: usize = 256 << 10;
+pub const NEW_ARENA_BYTES: usize = 2 * MIN_COMPACTED_BYTES;
 /// Keys outside the arena grow too, by no more than about this many bytes for a unit of work.
 const KEY_BYTES_PER_WORK: usize = 4;
 
@@ -53,7 +55,7 @@ impl Drop for Reservation {
     }
 }
 
-fn measure_row(row: &[Value]) -> usize {
+pub fn measure_row(row: &[Value]) -> usize {
     size_of::<Row>() + size_of_val(row) + row.iter().map(Value::count_bytes).sum::<usize>()
 }
 

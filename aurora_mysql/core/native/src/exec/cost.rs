@@ -10,7 +10,7 @@ use crate::context::{Attempt, Declined, require};
 
 const FIRST_REVIEW_WORK: usize = 10_000;
 const MAX_REVIEW_INTERVAL_WORK: usize = 50_000;
-/// Fewer rows say too little about a loop.
+/// The average of fewer rows is unreliable.
 const MIN_SAMPLE_ROWS: usize = 16;
 /// A range with more entries counts as unlimited.
 const MAX_COUNTED_ENTRIES: usize = 32_000;
@@ -19,12 +19,12 @@ const MAX_COUNTED_ENTRIES: usize = 32_000;
 const DUCKDB_START_WORK: f64 = 150_000.0;
 /// DuckDB skips most row groups of a very large table, or scans them in parallel.
 const DUCKDB_WORK_PER_TABLE_ROW: f64 = 0.5;
-const MAX_DUCKDB_SCAN_WORK: f64 = 4_000_000.0;
+const MAX_DUCKDB_SCAN_WORK: f64 = 1_000_000.0;
 /// DuckDB also evaluates the query for at least one whole row group, this many times faster for each row.
 const DUCKDB_SPEEDUP: f64 = 12.0;
 const ROW_GROUP_ROWS: f64 = 122_880.0;
 /// More work for one row comes from inner loops, which DuckDB replaces with a hash join.
-const MAX_COMPARABLE_ROW_WORK: f64 = 600.0;
+const MAX_COMPARABLE_ROW_WORK: f64 = 300.0;
 /// A query may exceed DuckDB's cost by this factor, because the estimates leave out what follows its loops.
 const TOLERANCE: f64 = 2.0;
 const RESULT_BYTES_PER_WORK: usize = 4;
@@ -122,13 +122,16 @@ impl State<'_> {
         self.next_pause = self.work + (self.work / 2).min(MAX_REVIEW_INTERVAL_WORK);
         require(budget.consumer != Consumer::Objects || budget.result_work <= MAX_OBJECT_WORK, Declined::ManyRows)?;
         // The cost includes the weight of the result rows.
-        let (mut work, mut cost) = (0.0, 0.0);
+        let (mut work, mut cost, mut duckdb_work) = (0.0, 0.0, 0.0);
         for at in self.list_open_loops().into_iter().rev() {
-            let Some((row_work, results_per_row)) = self.measure_row(at) else { continue };
+            let Some((row_work, results_per_row)) = self.measure_row(at) else {
+                // The estimates of the inner loops don't justify more work if this loop may repeat them.
+                duckdb_work = if self.is_at_last_row(at) { duckdb_work } else { 0.0 };
+                continue;
+            };
             let mut max_cost = MAX_WORK.saturating_sub(self.work) as f64;
             if budget.consumer != Consumer::Session {
-                let duckdb_work = self.estimate_duckdb_work(row_work)?;
-                budget.allowed_work = budget.allowed_work.max(TOLERANCE * duckdb_work);
+                duckdb_work = self.estimate_duckdb_work(row_work)?;
                 max_cost = max_cost.max(duckdb_work);
             }
             let row_cost = row_work + results_per_row * budget.row_weight;
@@ -138,6 +141,7 @@ impl State<'_> {
             work += rows as f64 * row_work;
             cost += rows as f64 * row_cost.max(0.0);
         }
+        budget.allowed_work = budget.allowed_work.max(TOLERANCE * duckdb_work);
         budget.remaining_work = work as usize;
         self.budget = Some(budget);
         Ok(())
@@ -161,10 +165,22 @@ impl State<'_> {
     fn list_open_loops(&self) -> Vec<CursorId> {
         let code = &self.program.code;
         let find_cursor = |instruction: &Instruction| match *instruction {
-            Instruction::NextRow(cursor, .., end) if code.labels[end] > self.position => Some(cursor),
+            Instruction::NextRow(cursor, .., end) | Instruction::NextBuffered(cursor, _, end)
+                if code.labels[end] > self.position =>
+            {
+                Some(cursor)
+            }
             _ => None,
         };
         code.instructions[..=self.position].iter().filter_map(find_cursor).collect()
+    }
+
+    fn is_at_last_row(&self, at: CursorId) -> bool {
+        match &self.cursors[at] {
+            Cursor::Table(cursor) => cursor.is_exhausted(),
+            &Cursor::Buffer(buffer, next) => next == self.buffers[buffer].rows.len(),
+            _ => true,
+        }
     }
 
     /// Returns a loop's work and its result rows for each of its rows.

@@ -47,6 +47,10 @@ impl<'a> TableCursor<'a> {
         Self { rows: arena.alloc_slice_fill_iter(rows.iter().map(|data| StoredRow { key: &[], data })), rest: None }
     }
 
+    pub fn is_exhausted(&self) -> bool {
+        self.rows.is_empty() && self.rest.is_none()
+    }
+
     pub fn count_buffered(&self) -> usize {
         self.rows.len()
     }

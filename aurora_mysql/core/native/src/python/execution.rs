@@ -18,7 +18,7 @@ use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot};
-use crate::exec::compaction::{MIN_COMPACTED_BYTES, Reservation};
+use crate::exec::compaction::{NEW_ARENA_BYTES, Reservation, measure_row};
 use crate::exec::cost::Consumer;
 use crate::exec::estimates::{LoopTrace, MAX_PROBE_ENTRIES};
 use crate::exec::machine::{self, Destination, State};
@@ -36,8 +36,8 @@ const INLINE_STEP_WORK: usize = MAX_WORK / 2;
 const WORKER_STEP_WORK: usize = 4 * MAX_WORK;
 /// One instruction, such as a sort, can't pause. On a worker thread it may do this much work.
 const MAX_WORKER_INSTRUCTION_WORK: usize = 10 * MAX_WORK;
-/// Python sends a result with no more values faster than a batch of packets.
-const MAX_UNENCODED_VALUES: usize = 256;
+/// Python sends smaller results faster as values than as a batch of packets.
+const MAX_UNENCODED_BYTES: usize = 16 << 10;
 
 struct Storage {
     program: Arc<machine::Program>,
@@ -159,10 +159,11 @@ impl Execution {
     /// Encodes the result rows that may be sent, and returns `None` if the program should continue.
     fn collect_rows(&mut self) -> Attempt<Option<Stop>> {
         self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
-            let rows = state.get_result();
-            let is_small =
-                state.taken_rows == 0 && rows.len() * rows.first().map_or(0, |row| row.len()) <= MAX_UNENCODED_VALUES;
-            let Some(packets) = self.packets.as_mut().filter(|it| !is_small && (it.is_streamed || self.has_halted))
+            let is_small = || {
+                state.taken_rows == 0
+                    && state.get_result().iter().copied().map(measure_row).sum::<usize>() <= MAX_UNENCODED_BYTES
+            };
+            let Some(packets) = self.packets.as_mut().filter(|it| (it.is_streamed || self.has_halted) && !is_small())
             else {
                 self.is_finished = self.has_halted;
                 return Ok(self.has_halted.then_some(Stop::Halted));
@@ -181,7 +182,7 @@ impl Execution {
         let cell = &mut self.state.get_mut().unwrap().0;
         if cell.with_dependent(|_, state| state.budget.map_or(Ok(false), |_| self.memory.renew_if_due(state)))? {
             *cell = cell.with_dependent_mut(|old, state| {
-                let storage = Storage { program: old.program.clone(), arena: Bump::with_capacity(MIN_COMPACTED_BYTES) };
+                let storage = Storage { program: old.program.clone(), arena: Bump::with_capacity(NEW_ARENA_BYTES) };
                 StateCell::new(storage, |new| state.relocate(&new.program, &new.arena))
             });
         }

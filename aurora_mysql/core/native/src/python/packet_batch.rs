@@ -29,6 +29,8 @@ impl PacketBatch {
     /// Moves result rows from `state` into the batch, and returns whether the batch is full.
     pub fn fill(&mut self, state: &mut State) -> Result<bool> {
         let (columns, rows, mut count) = (&self.encoder.get().0, &mut state.buffers[RESULT].rows, 0);
+        // Growing would copy the rows several times.
+        self.data.reserve(BATCH_BYTES.next_power_of_two().saturating_sub(self.data.len()));
         let mut writer = PacketWriter::new(columns, self.is_binary, &mut self.data);
         while let Some(row) = rows.get(count).filter(|_| writer.out.len() < BATCH_BYTES) {
             self.bounds.extend((writer.start_row() as u64).to_le_bytes());

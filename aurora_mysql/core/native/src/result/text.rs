@@ -20,7 +20,9 @@ pub fn format<'a>(column: &Column, value: Value<'a>, out: &'a mut Vec<u8>) -> Re
     out.clear();
     match (column.kind, value) {
         (_, Value::Null) => return Err(WrongType),
-        (Type::Json, Value::Text(text)) if text.contains(&JSON_TAG_UNIT[0]) => append_untagged(out, text),
+        (Type::Json, Value::Text(text)) if memchr::memchr(JSON_TAG_UNIT[0], text).is_some() => {
+            append_untagged(out, text)
+        }
         (Type::Decimal, Value::Decimal(digits)) if column.decimals < WIDE_SCALE && is_wide(digits) => {
             round_wide(out, digits, column.decimals);
         }
