@@ -11,12 +11,11 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
-from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.admin.internal_query import fetch_internal_rows
 
 
 def plan_checksum(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -61,12 +60,4 @@ async def _checksum(plan_ctx: PlanContext, catalog: Catalog, table: Table, ctx: 
     inner = PlanContext(
         catalog, table.database, ctx, plan_ctx.engine, plan_ctx.services, sql, needs=RequiredPrivileges()
     )
-    plan = plan_select(parse_one_mysql(sql, []), inner)
-    tx = plan_ctx.engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
-    try:
-        result = await plan.run(ctx, ctx.transaction or tx, ())
-        assert isinstance(result, ResultSet)
-        rows = result.rows if isinstance(result.rows, list) else [r async for batch in result.rows for r in batch]  # type: ignore[union-attr]
-    finally:
-        await tx.rollback()
-    return int(rows[0][0])
+    return int((await fetch_internal_rows(inner, ctx, sql))[0][0])

@@ -24,6 +24,7 @@ from aurora_mysql.sql.result import Result, ResultSet
 from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.admin.analyze import analyze_table
+from aurora_mysql.sql.statements.admin.histograms.statements import plan_histograms
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
 from aurora_mysql.sql.statements.transactions import statements, table_locks
 from aurora_mysql.sql.udf.numeric import leading_number
@@ -200,8 +201,10 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     for database, table in names:
         for privilege in (ANY_TABLE_PRIVILEGE,) if keyword == "CHECK" else ("SELECT", "INSERT"):
             plan_ctx.require_on_table(privilege, database or plan_ctx.database, table)
+    text = ColumnType("varchar", 512)
+    columns = [from_type(name, text) for name in ("Table", "Op", "Msg_type", "Msg_text")]
     if keyword == "ANALYZE" and cur.peek_any("UPDATE", "DROP"):
-        raise unsupported("histograms")
+        return plan_histograms(cur, plan_ctx, names, columns)
     compares = keyword == "CHECK" and "EXTENDED" in cur.rest().upper()
     for database, table in names if compares else ():
         plan_ctx.require_on_table("SELECT", database or plan_ctx.database, table)  # its output reveals keys
@@ -211,8 +214,6 @@ def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     ):
         pass
     cur.expect_end()
-    text = ColumnType("varchar", 512)
-    columns = [from_type(name, text) for name in ("Table", "Op", "Msg_type", "Msg_text")]
 
     async def run(ctx: SessionContext) -> Result:
         qualified = {(database or ctx.database, table) for database, table in names}

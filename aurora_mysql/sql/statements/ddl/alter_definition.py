@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
+from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
@@ -85,7 +86,21 @@ def alter_definition(
             altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
+    altered.table = with_histograms(altered.table, _keep_histograms(table, altered, spec))
     return altered
+
+
+def _keep_histograms(table: Table, altered: AlteredTable, spec: AlterSpec) -> dict[str, str]:
+    """Return the histograms of the columns that the statement doesn't drop, rename, redefine or make unique."""
+    changed = {action.name.lower() for action in spec.actions if action.kind == "change column"}
+    if any(action.kind == "convert" for action in spec.actions):
+        changed |= {c.name.lower() for c in table.columns if c.type.name in CHARACTER_TYPES - {"enum", "set"}}
+    kept = {c.name for c in altered.table.columns if altered.origin.get(c.name.lower()) == c.name}
+    return {
+        name: text
+        for name, text in read_histograms(table).items()
+        if name in kept and name.lower() not in changed and not is_unique_column(altered.table, name)
+    }
 
 
 def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: dt.tzinfo) -> AlteredTable:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
+from aurora_mysql.catalog.histograms import with_histograms
 from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.errors import mysql_error
@@ -132,7 +133,7 @@ def filter_stored_options(options: Mapping[str, str]) -> dict[str, str]:
 def build_table_like(source: Table, database: str, name: str, catalog: Catalog) -> Table:
     """Copy the definition of `source` for CREATE TABLE ... LIKE. As in MySQL, drop foreign keys and rename checks."""
     copy = dataclasses.replace(
-        with_current_keys(source.with_new_storage(catalog.next_table_id)),
+        with_current_keys(with_histograms(source, {}).with_new_storage(catalog.next_table_id)),
         database=database,
         name=check_identifier(name),
         foreign_keys=(),

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.catalog.histograms import read_histograms
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
@@ -262,6 +263,14 @@ def _statistics(ctx: SessionContext, services: InstanceServices, name_filter: Ob
     return rows
 
 
+def _histograms(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:
+    return [
+        (table.database, table.name, *histogram)
+        for table in visible_tables(ctx, services, name_filter)
+        for histogram in sorted(read_histograms(table).items())
+    ]
+
+
 def _views(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     catalog = services.engine.catalog
     visibility = Visibility(catalog, ctx)
@@ -349,6 +358,11 @@ RELATIONS: dict[str, SystemTable] = {
         "DATABASE_COLLATION",
         ),
         information_trigger_rows,
+    ),
+    "column_statistics": SystemTable(
+        columns_of("SCHEMA_NAME", "TABLE_NAME", "COLUMN_NAME", ("HISTOGRAM", ColumnType("json"))),
+        _histograms,
+        _histograms,
     ),
     "events": SystemTable(
         columns_of(
