@@ -75,7 +75,7 @@ def convert_to_postgresql(expression: str, columns: Mapping[str, Column]) -> str
     terms = {column.name: _Term(quote_name(name), _classify(get_base_name(column))) for name, column in columns.items()}
     converter = _Converter(terms, False, "char_length" if "char_length(" in expression else "length")
     try:
-        return converter.convert(parse_one_mysql(f"SELECT {expression}", []).expressions[0]).sql
+        return converter.convert(parse_one_mysql(f"SELECT {expression}").expressions[0]).sql
     except (_InexactError, MySQLError, RecursionError):
         return None
 

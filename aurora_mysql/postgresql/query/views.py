@@ -84,7 +84,7 @@ def _translate(
     plan_ctx = session.executor.planning.context(session.ctx, sql, ())
     plan_ctx.catalog = statement.schema.catalog
     with plan_ctx.planning():
-        return compile_select(plan_ctx.track_temporary(parse_one_mysql(sql, [])), plan_ctx), plan_ctx.needs.collect()
+        return compile_select(plan_ctx.track_temporary(parse_one_mysql(sql)), plan_ctx), plan_ctx.needs.collect()
 
 
 def _renumber(sql: str, renumber: Callable[[int], int]) -> str:

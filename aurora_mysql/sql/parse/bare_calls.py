@@ -31,7 +31,7 @@ def is_bare_call(node: exp.Expression) -> bool:
 
 def parse_stored_view(definition: str) -> exp.Expression:
     """Parse the SELECT of a view in the catalog."""
-    tree = parse_one_mysql(definition, [])
+    tree = parse_one_mysql(definition)
     if not definition.startswith(_VIEW_MARK):
         for node in filter(is_bare_word, tree.find_all(exp.Column)):
             node.meta[_PREFERS_COLUMN] = True

@@ -29,7 +29,7 @@ class Fingerprint:
 
     `params`, `kinds` and `positions` give the literals' values, kinds and indexes in `tokens`.
 
-    For an INSERT with uniform rows, `tokens` has only the first row, and `params` has `rows` rows of `row_params`
+    For an INSERT with uniform rows, `tokens` has only the first row, and `params` has rows of `row_params`
     values each. The `tail_params` values of ON DUPLICATE KEY UPDATE follow the first row's.
 
     `rewrites_literals` is True if the tokens make `params` differ from the literals of the text: a minus sign is part
@@ -44,7 +44,6 @@ class Fingerprint:
     kinds: list[str]
     tokens: list[str]
     positions: list[int]
-    rows: int = 1
     row_params: int = 0
     tail_params: int = 0
     rewrites_literals: bool = False
@@ -308,7 +307,7 @@ def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Finge
     positions = [i for i, token in enumerate(normalized) if token[0] == "?"]
     kinds = [normalized[i][1:] for i in positions]
     key, is_rewritten = _make_key(statement, normalized), has_minus or bool(tail)
-    return Fingerprint(key, params, kinds, normalized, positions, rows, row_params, len(tail), is_rewritten)
+    return Fingerprint(key, params, kinds, normalized, positions, row_params, len(tail), is_rewritten)
 
 
 def literal_key(value: Value) -> tuple[type, Any]:

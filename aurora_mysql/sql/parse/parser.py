@@ -37,7 +37,7 @@ ROW_LIST_PARAMS = "listed_rows"
 _LIST_DIGEST = "all_values"
 
 
-def parse_one_mysql(text: str, params: Sequence[Value] = ()) -> exp.Expression:
+def parse_one_mysql(text: str) -> exp.Expression:
     """Parse one stored or generated query without extracting its literals. Raises 1064 or 1235."""
     statements = split(text, reads_lists=False)
     if len(statements) != 1:
@@ -68,7 +68,7 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     A parameter is pinned if the tree is valid only for its current value, as for a type's length or an alias.
 
     Every literal node has its real text, and its parameter's index in ``meta["param"]``. A multi-row INSERT has
-    ``meta["row_count"]`` and ``meta["params_per_row"]``.
+    ``meta["params_per_row"]`` and ``meta["tail_params"]``.
     """
     if len(fingerprint.tokens) > MAX_TOKENS:
         raise too_many_tokens()
@@ -123,7 +123,6 @@ def _annotate(tree: exp.Expression, fingerprint: Fingerprint) -> None:
         tree.meta["row_alias"] = fingerprint.row_alias
         tree.meta["row_columns"] = fingerprint.row_columns
     if fingerprint.row_params:
-        tree.meta["row_count"] = fingerprint.rows
         tree.meta["params_per_row"] = fingerprint.row_params
         tree.meta["tail_params"] = fingerprint.tail_params
 

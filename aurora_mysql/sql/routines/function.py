@@ -8,7 +8,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from aurora_mysql.catalog.model import Catalog, Routine
+from aurora_mysql.catalog.model import Catalog, ColumnType, Routine
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
@@ -56,8 +56,7 @@ async def evaluate(
     try:
         parameters = {}
         for parameter, argument in zip(program.parameters, arguments, strict=True):
-            variable = parameters[parameter.name] = new_variable(parameter.name, parameter.type, ctx)
-            variable.value = None if argument is None else variable.convert(argument, 1, ctx.warn)
+            parameters[parameter.name] = new_variable(parameter.name, parameter.type, ctx, argument)
         assert program.returns is not None
         interpreter = Interpreter(services.run_inner, ctx, tx, parameters, returns=program.returns.type)
         ctx.busy_tables.extend(busy)
@@ -68,7 +67,7 @@ async def evaluate(
                     async for _ in interpreter.run(program.body):
                         raise mysql_error(1415, "function")
                 except ReturnSignal as returned:
-                    return _convert_result(routine, text, returned.value, ctx)
+                    return _convert_result(program.returns.type, text, returned.value, ctx)
             raise mysql_error(1321, f"{routine.database}.{routine.name}")
         finally:
             del ctx.busy_tables[len(ctx.busy_tables) - len(busy) :]
@@ -78,12 +77,10 @@ async def evaluate(
         ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, ctx.warnings[:] = saved
 
 
-def _convert_result(routine: Routine, text: str, value: Value, ctx: SessionContext) -> Value:
-    returns = routine_program(routine).returns
-    assert returns is not None
+def _convert_result(kind: ColumnType, text: str, value: Value, ctx: SessionContext) -> Value:
     if value is None:
         return None
-    result = value_converter(text, returns.type, ctx)(value, 1, ctx.warn)
+    result = value_converter(text, kind, ctx)(value, 1, ctx.warn)
     if isinstance(result, Decimal):
         return format(result, "f")
     if isinstance(result, ZeroDate):

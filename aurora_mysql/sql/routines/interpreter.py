@@ -135,8 +135,7 @@ class Interpreter(Variables):
             for declared in block.variables:
                 value = await self.evaluate(declared.default, declared.type)
                 for name in declared.names:
-                    variable = scope.variables[name] = new_variable(name, declared.type, self._ctx)
-                    variable.value = None if value is None else variable.convert(value, 1, self._ctx.warn)
+                    scope.variables[name] = new_variable(name, declared.type, self._ctx, value)
             for child in block.body:
                 async for result in self.run(child):
                     yield result
@@ -396,12 +395,10 @@ async def call(
     evaluator = caller or Interpreter(run_inner, ctx, tx, {})
     parameters: dict[str, Variable] = {}
     for number, (parameter, source) in enumerate(zip(program.parameters, sources, strict=True), start=1):
-        variable = parameters[parameter.name] = new_variable(parameter.name, parameter.type, ctx)
         if parameter.mode != "IN" and not (placeholders[number - 1] or _is_assignable(source, caller)):
             raise mysql_error(1414, number, f"{database}.{name}")
-        if parameter.mode != "OUT":
-            value = await evaluator.evaluate(source, parameter.type)
-            variable.value = None if value is None else variable.convert(value, number, ctx.warn)
+        value = None if parameter.mode == "OUT" else await evaluator.evaluate(source, parameter.type)
+        parameters[parameter.name] = new_variable(parameter.name, parameter.type, ctx, value, number)
     interpreter = Interpreter(run_inner, ctx, tx, parameters)
     key = ("PROCEDURE", database, routine.name)
     with program_context(ctx, catalog, key, routine.creation, as_definer=routine.security == "DEFINER"):

@@ -74,7 +74,7 @@ def _compile(
     if ansi:
         return None
     try:
-        tree = parse_one_mysql(f"SELECT {source}", [])
+        tree = parse_one_mysql(f"SELECT {source}")
     except MySQLError:
         return None  # The fallback query reports the error.
     items = tree.expressions

@@ -33,6 +33,7 @@ from aurora_mysql.sql.type_rules.result_coercion import (
 from aurora_mysql.sql.type_rules.truth import is_true
 from aurora_mysql.sql.type_rules.types import from_column_type
 from aurora_mysql.sql.udf.temporal_text import read_datetime
+from aurora_mysql.util.closing_stream import close
 from aurora_mysql.util.memoize import bounded_cache
 
 _LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")
@@ -80,8 +81,9 @@ class RowAccess(Protocol):
         ...
 
 
-def new_variable(name: str, kind: ColumnType, ctx: SessionContext) -> Variable:
-    return Variable(None, value_converter(name, kind, ctx), kind)
+def new_variable(name: str, kind: ColumnType, ctx: SessionContext, value: Value, row: int = 1) -> Variable:
+    convert = value_converter(name, kind, ctx)
+    return Variable(None if value is None else convert(value, row, ctx.warn), convert, kind)
 
 
 def value_converter(name: str, kind: ColumnType, ctx: SessionContext) -> Converter:
@@ -264,7 +266,5 @@ async def fetch_rows(result: ResultSet, limit: int) -> list[Sequence[Value]]:
             if len(rows) >= limit:
                 break
     finally:
-        close = getattr(result.rows, "aclose", None)
-        if close is not None:
-            await close()
+        await close(result.rows)
     return rows[:limit]

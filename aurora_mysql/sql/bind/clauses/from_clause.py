@@ -124,7 +124,7 @@ def partition_condition(table: Table | None, clause: exp.Expression) -> exp.Expr
         if condition is None:
             raise unsupported("PARTITION () of KEY")
         conditions.append(f"({condition})")
-    combined: exp.Expression = parse_one_mysql(f"SELECT 1 WHERE {' OR '.join(conditions)}", []).args["where"].this
+    combined: exp.Expression = parse_one_mysql(f"SELECT 1 WHERE {' OR '.join(conditions)}").args["where"].this
     return combined
 
 

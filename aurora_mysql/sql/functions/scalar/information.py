@@ -148,7 +148,7 @@ def default_of(column: Column) -> exp.Expression:
     if local_default(column) != column.default:
         # The cast converts the literal's offset to the session's time zone.
         sql = f"CAST({sql} AS DATETIME({column.type.scale or 0}))"
-    value: exp.Expression = parse_one_mysql(f"SELECT {sql}", []).expressions[0]
+    value: exp.Expression = parse_one_mysql(f"SELECT {sql}").expressions[0]
     return value
 
 

@@ -73,7 +73,7 @@ def _check_problems(check: Check) -> Iterator[FormWarning]:
             yield extension(3814, f"The function {token.text.lower()} in the check constraint '{check.name}'")
         elif token.kind in ("uservar", "sysvar"):
             yield extension(3816, f"A variable in the check constraint '{check.name}'")
-    node = parse_one_mysql(f"SELECT {check.expression}", []).expressions[0].unnest()
+    node = parse_one_mysql(f"SELECT {check.expression}").expressions[0].unnest()
     if isinstance(node, _VALUES) or (isinstance(node, exp.Anonymous) and node.name.lower() in _VALUE_FUNCTIONS):
         yield extension(3812, f"A value instead of a condition in the check constraint '{check.name}'")
 

@@ -126,5 +126,5 @@ def infer_expression_type(run: DdlRun, table: Table, expression: str) -> ColumnT
     sql = f"SELECT {expression} FROM {backtick(table.name)}"
     catalog = Catalog(tables={(table.database, table.name): table})
     plan_ctx = run.make_context(catalog, sql, table.database)
-    (output,) = describe_query(parse_one_mysql(sql, []), plan_ctx)
+    (output,) = describe_query(parse_one_mysql(sql), plan_ctx)
     return result_type(output.type)

@@ -74,7 +74,7 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
         spec.definer = get_current_definer(plan_ctx) if altered is None else altered.definer
         require_definer_privilege(plan_ctx, spec.definer)
     check_text(definition)
-    tree = parse_one_mysql(definition, [])
+    tree = parse_one_mysql(definition)
     _mark_own_tables(tree)
     compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
     return DdlPlan(plan_ctx, lambda run: _create(run, spec))
@@ -176,7 +176,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
 
 def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
     """Validate the SELECT. Return the view's column names and the SELECT with its star expanded."""
-    tree = parse_one_mysql(spec.definition, [])
+    tree = parse_one_mysql(spec.definition)
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
         raise mysql_error(1351)
     for node in tree.find_all(exp.Table):

@@ -36,7 +36,7 @@ def apply_auto_is_null(tree: exp.Expression, plan_ctx: PlanContext) -> None:
     table = plan_ctx.catalog.table(sources[0].db or plan_ctx.database, sources[0].name)
     column = None if table is None else table.auto_increment_column
     if column is not None and column.name.lower() == test.this.name.lower():
-        last_id = parse_one_mysql("SELECT NULLIF(LAST_INSERT_ID(), 0)", []).expressions[0]
+        last_id = parse_one_mysql("SELECT NULLIF(LAST_INSERT_ID(), 0)").expressions[0]
         test.replace(exp.EQ(this=test.this, expression=last_id))
 
 

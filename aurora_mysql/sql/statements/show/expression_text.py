@@ -419,7 +419,7 @@ def expression_text(expression: str) -> str:
     Fall back to the stored text if CREATE TABLE would reject the formatted text, because dumps must load.
     """
     try:
-        text = Printer().expr(parse_one_mysql(f"SELECT {expression}", []).expressions[0])
+        text = Printer().expr(parse_one_mysql(f"SELECT {expression}").expressions[0])
         canonicalize(text, {name: name for name in referenced_columns(expression)}, partial(mysql_error, 3820, ""))
     except (Unprintable, MySQLError):
         return parenthesize(expression)

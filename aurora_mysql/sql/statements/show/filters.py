@@ -48,7 +48,7 @@ class WhereFilter:
             token = cur.next()
             if not (token.kind in ("word", "ident") and cur.accept_op(".")):  # qualifiers are ignored
                 words.append(_rewrite_token(token, positions, is_call=bool(cur.peek_op("("))))
-        query = parse_one_mysql(f"SELECT 1 WHERE {' '.join(words)}", [])
+        query = parse_one_mysql(f"SELECT 1 WHERE {' '.join(words)}")
         if {key for key, value in query.args.items() if value} != {"expressions", "where"}:
             raise cur.syntax_error()
         self._condition: exp.Expression = query.args["where"].this.pop()

@@ -19,6 +19,6 @@ def test_a_view_of_an_earlier_release_prefers_the_column() -> None:
 
 
 def test_a_new_view_calls_the_function() -> None:
-    stored = mark_view_text(SELECT, parse_one_mysql(SELECT, []))
+    stored = mark_view_text(SELECT, parse_one_mysql(SELECT))
     assert _find_calls(stored) == [True, False, False]
     assert strip_view_mark(stored) == SELECT

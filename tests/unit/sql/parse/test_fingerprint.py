@@ -55,9 +55,9 @@ def test_fingerprint_equality(one: str, other: str, same: bool) -> None:
 def test_uniform_insert_rows_collapse() -> None:
     statement = split("INSERT INTO t (a, b) VALUES (1, 'x'), (-2, NULL) ON DUPLICATE KEY UPDATE a = VALUES(a)")[0]
     shape = parameterize(statement)
-    assert (shape.rows, shape.row_params, shape.params) == (2, 2, [1, "x", -2, None])
+    assert (shape.row_params, shape.params) == (2, [1, "x", -2, None])
     tree, fixed = parse_fingerprint(shape, statement.text)
-    assert tree.meta["row_count"] == 2 and tree.meta["params_per_row"] == 2
+    assert tree.meta["params_per_row"] == 2
     literals = [node.meta["param"] for node in tree.find_all(exp.Literal)]
     assert literals == [0, 1] and not fixed
 

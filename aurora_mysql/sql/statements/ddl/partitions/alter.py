@@ -227,7 +227,7 @@ async def count_matching_rows(run: DdlRun, table: Table, condition: str) -> int:
 
 def _parse_query(run: DdlRun, table: Table, items: str, condition: str) -> tuple[exp.Expression, PlanContext]:
     sql = f"SELECT {items} FROM {backtick(table.database)}.{backtick(table.name)} WHERE {condition}"
-    return parse_one_mysql(sql, []), run.make_context(run.engine.catalog, sql)
+    return parse_one_mysql(sql), run.make_context(run.engine.catalog, sql)
 
 
 async def _commit(run: DdlRun, table: Table, changes: Sequence[TableChange] = ()) -> Result:

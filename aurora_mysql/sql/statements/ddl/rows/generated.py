@@ -58,7 +58,7 @@ async def evaluate(
         catalog = Catalog(tables={(memory.table.database, memory.table.name): memory.table})
         sql = f"SELECT {', '.join(expressions)} FROM {backtick(memory.table.name)} ORDER BY `{_ROW_NUMBER}`"
         plan_ctx = run.make_context(catalog, sql, memory.table.database)
-        query = parse_one_mysql(sql, [])
+        query = parse_one_mysql(sql)
         allow_old_syntax(query)
         for item, target in zip(list(query.expressions), targets, strict=False):
             item.replace(for_column(item, target, table))

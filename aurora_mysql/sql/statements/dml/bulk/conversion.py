@@ -26,8 +26,11 @@ from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.result import Value
 
 _FLOAT_LIMIT = 3.4028234663852886e38
-_MIN_DATETIME, _MAX_DATETIME = dt.datetime(1, 1, 1), dt.datetime(9999, 12, 31, 23, 59, 59, 999999)
-_MIN_TIMESTAMP, _MAX_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1), dt.datetime(2038, 1, 19, 3, 14, 7, 999999)
+_DATE_RANGES = {
+    "date": (dt.date.min, dt.date.max),
+    "datetime": (dt.datetime.min, dt.datetime.max),
+    "timestamp": (dt.datetime(1970, 1, 1, 0, 0, 1), dt.datetime(2038, 1, 19, 3, 14, 7, 999999)),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,36 +144,32 @@ def try_cast_array(column: Column, values: Any, kind: Any, *, utc: bool) -> Any:
         result = pc.cast(values, kind)
     except pa.ArrowInvalid:
         return None
-    if name == "decimal":
-        return result if not column.type.unsigned or pc.min_max(result)["min"].as_py() >= 0 else None
     if pa.types.is_floating(kind):
         unrestricted = column.type.length is None and column.type.scale is None and not column.type.unsigned
         return result if unrestricted and pc.all(pc.is_finite(result), min_count=0).as_py() else None
-    if pa.types.is_integer(kind):
-        low, high = INTEGER_RANGES[name, column.type.unsigned]
-        return result if _is_in_range(result, pa.scalar(low, kind), pa.scalar(high, kind)) else None
-    if name == "date":
-        return (
-            result
-            if _is_in_range(result, pa.scalar(_MIN_DATETIME.date(), kind), pa.scalar(_MAX_DATETIME.date(), kind))
-            else None
-        )
-    first, last = (_MIN_TIMESTAMP, _MAX_TIMESTAMP) if name == "timestamp" else (_MIN_DATETIME, _MAX_DATETIME)
-    unit = 10 ** (6 - (column.type.scale or 0))
-    micros = pc.cast(result, pa.int64())
-    fits_scale = pc.all(pc.equal(pc.multiply(pc.divide(micros, unit), unit), micros), min_count=0).as_py()
-    return result if fits_scale and _is_in_range(result, pa.scalar(first, kind), pa.scalar(last, kind)) else None
+    if pa.types.is_timestamp(kind):
+        unit = 10 ** (6 - (column.type.scale or 0))
+        micros = pc.cast(result, pa.int64())
+        if not pc.all(pc.equal(pc.multiply(pc.divide(micros, unit), unit), micros), min_count=0).as_py():
+            return None
+    return _keep_if_in_range(column, result)
+
+
+def _keep_if_in_range(column: Column, values: Any) -> Any:
+    """Return the exact numbers, dates or datetimes, or None if one is outside the range of the column."""
+    name = column.type.name
+    if name == "decimal":
+        return values if not column.type.unsigned or pc.min_max(values)["min"].as_py() >= 0 else None
+    low, high = _DATE_RANGES.get(name) or INTEGER_RANGES[name, column.type.unsigned]
+    return values if _is_in_range(values, pa.scalar(low, values.type), pa.scalar(high, values.type)) else None
 
 
 def has_regular_dates(table: Any) -> bool:
     """Return True if all dates and datetimes in the Arrow table are in Python's range. Stored zero dates are not."""
     return all(
-        _is_in_range(column, pa.scalar(first, column.type), pa.scalar(last, column.type))
+        _is_in_range(column, *(pa.scalar(limit, column.type) for limit in _DATE_RANGES[name]))
         for column in table.columns
-        for is_type, first, last in (
-            (pa.types.is_date, _MIN_DATETIME.date(), _MAX_DATETIME.date()),
-            (pa.types.is_timestamp, _MIN_DATETIME, _MAX_DATETIME),
-        )
+        for is_type, name in ((pa.types.is_date, "date"), (pa.types.is_timestamp, "datetime"))
         if is_type(column.type)
     )
 
@@ -251,16 +250,13 @@ def _is_in_range(values: Any, low: Any, high: Any) -> bool:
 def _parse_integers(column: Column, texts: Any, kind: Any) -> Any:
     if _has_substring(texts, "x") or _has_substring(texts, "X"):  # Arrow reads hexadecimal numbers
         return None
-    values = pc.cast(texts, kind)
-    low, high = INTEGER_RANGES[column.type.name, column.type.unsigned]
-    return values if _is_in_range(values, pa.scalar(low, kind), pa.scalar(high, kind)) else None
+    return _keep_if_in_range(column, pc.cast(texts, kind))
 
 
 def _parse_decimals(column: Column, texts: Any, kind: Any) -> Any:
     if _has_substring(texts, "e") or _has_substring(texts, "E"):  # Arrow overflows silently
         return None
-    values = pc.cast(texts, kind)
-    return values if not column.type.unsigned or pc.min_max(values)["min"].as_py() >= 0 else None
+    return _keep_if_in_range(column, pc.cast(texts, kind))
 
 
 def _parse_floats(column: Column, texts: Any, kind: Any) -> Any:
@@ -305,28 +301,17 @@ def _parse_fixed_bytes(column: Column, texts: Any, kind: Any) -> Any:
 def _parse_dates(column: Column, texts: Any, kind: Any) -> Any:
     if pc.min_max(pc.binary_length(texts)).as_py() != {"min": 10, "max": 10}:
         return None
-    values = pc.cast(texts, kind)
-    return (
-        values
-        if _is_in_range(values, pa.scalar(_MIN_DATETIME.date(), kind), pa.scalar(_MAX_DATETIME.date(), kind))
-        else None
-    )
+    return _keep_if_in_range(column, pc.cast(texts, kind))
 
 
 def _parse_datetimes(column: Column, texts: Any, kind: Any) -> Any:
     sizes = pc.min_max(pc.binary_length(texts)).as_py()
     if sizes["min"] < 10 or sizes["max"] > 26 or _has_substring(texts, "T"):
         return None
-    values = pc.cast(texts, kind)
-    first, last = (
-        (_MIN_TIMESTAMP, _MAX_TIMESTAMP) if column.type.name == "timestamp" else (_MIN_DATETIME, _MAX_DATETIME)
-    )
-    if not _is_in_range(values, pa.scalar(first, kind), pa.scalar(last, kind)):
-        return None
     scale = column.type.scale or 0
     if sizes["max"] > 19 + (scale + 1 if scale else 0):
         return None  # it may have to be rounded
-    return values
+    return _keep_if_in_range(column, pc.cast(texts, kind))
 
 
 _PARSERS: dict[str, Callable[[Column, Any, Any], Any]] = {

@@ -12,6 +12,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.catalog.values.wide_decimal import has_wide
 from aurora_mysql.core.types import WriteCounts
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
@@ -30,7 +31,6 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated, try_convert_array, try_convert_values
 from aurora_mysql.sql.statements.dml.bulk.upsert import BulkUpsert, vectorize_assignments
 from aurora_mysql.sql.statements.row_writer import foreign_keys
-from aurora_mysql.sql.statements.row_writer.batch_conversion import try_convert_batch
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 
@@ -75,9 +75,9 @@ class ColumnInserter(RowInserter):
         loop, writer = asyncio.get_running_loop(), self.writer
         await self.prepare(count)
         default_values = self._collect_defaults(inputs)
-        arrays = None
-        if default_values is not None:
-            arrays = await loop.run_in_executor(writer.engine.executor, self._convert_columns, inputs, default_values)
+        if default_values is None:
+            return False
+        arrays = await loop.run_in_executor(writer.engine.executor, self._convert_columns, inputs, default_values)
         if arrays is None:
             return False
         conflict_index = self._find_conflict_index(arrays)
@@ -200,7 +200,9 @@ class ColumnInserter(RowInserter):
             self.expect_rows(expected_rows)
         steps = [(min(_IDS_PER_STEP, count - start),) for start in range(0, count, _IDS_PER_STEP)] or [(1,)]
         ids = [number for step in steps for number in (await self.run("generate_ids", [step]))[0]][:count]
-        if ids and try_convert_batch(self.writer.columns[auto], ids) is None:
+        kind = self.writer.columns[auto].type
+        limits = INTEGER_RANGES.get((kind.name, kind.unsigned))
+        if ids and (limits is None or min(ids) < limits[0] or max(ids) > limits[1]):
             raise mysql_error(1467)
         return ids
 

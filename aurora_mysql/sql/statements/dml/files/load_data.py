@@ -176,7 +176,7 @@ def _parse_assignments(cursor: TokenCursor, table: Table) -> list[tuple[Column, 
                 depth += (token.text == "(") - (token.text == ")")
             cursor.position += 1
         source = cursor.text_between(start, cursor.position)
-        tree: Any = parse_one_mysql(f"SELECT {source}", ())
+        tree: Any = parse_one_mysql(f"SELECT {source}")
         assignments.append((bind_written_column(table, name), tree.expressions[0].pop()))
         if not cursor.accept_op(","):
             return assignments
