@@ -143,8 +143,8 @@ TABLE = (
     Kind("SET ROLE", "admin.roles:plan_set_role"),
     Kind("SET DEFAULT ROLE", "admin.roles:plan_set_default_role"),
     # Administration.
-    Kind("ANALYZE, OPTIMIZE, REPAIR", "admin.server_statements:plan_maintenance", _COMMITTING),
-    Kind("CHECK", "admin.server_statements:plan_maintenance", Trait.PREPARABLE | Trait.RETURNS_ROWS),
+    Kind("ANALYZE, OPTIMIZE, REPAIR", "maintenance.statements:plan_maintenance", _COMMITTING),
+    Kind("CHECK", "maintenance.statements:plan_maintenance", Trait.PREPARABLE | Trait.RETURNS_ROWS),
     Kind("CHECKSUM", "admin.checksum:plan_checksum", Trait.PREPARABLE | Trait.INSTANCE_READ),
     Kind("FLUSH", "admin.server_statements:plan_flush", _COMMITTING),
     Kind("KILL", "admin.server_statements:plan_kill", Trait.PREPARABLE | Trait.LOCAL),

@@ -1,30 +1,22 @@
-"""KILL, FLUSH, DO, USE, ALTER INSTANCE, and table maintenance."""
+"""KILL, FLUSH, DO, USE and ALTER INSTANCE."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection
 
-from aurora_mysql.catalog.duckdb_schema import has_old_keys
-from aurora_mysql.catalog.model import Catalog, ColumnType, Table
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.values.text_format import to_text
-from aurora_mysql.engine.duplicate_rows import describe_duplicates
-from aurora_mysql.engine.verify import find_mismatched_keys
 from aurora_mysql.errors import ConfigError, mysql_error, unsupported
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.grant_rules import is_system_session
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.plan import Plan, PlanContext
-from aurora_mysql.sql.context.required_privileges import ANY_TABLE_PRIVILEGE
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.log_variables import GENERAL, LOG_NAMES, SLOW
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
-from aurora_mysql.sql.result import Result, ResultSet
-from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.statements.admin.action import ActionPlan
-from aurora_mysql.sql.statements.admin.analyze import analyze_table
-from aurora_mysql.sql.statements.admin.histograms.statements import plan_histograms
 from aurora_mysql.sql.statements.admin.set_statement import evaluate
 from aurora_mysql.sql.statements.transactions import statements, table_locks
 from aurora_mysql.sql.udf.numeric import leading_number
@@ -168,90 +160,6 @@ def use_database(catalog: Catalog, ctx: SessionContext, name: str) -> None:
     if name not in catalog.databases and name.lower() not in ("mysql", "sys"):
         raise mysql_error(1049, name)
     ctx.database = name
-
-
-async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) -> list[str]:
-    """Return the findings of CHECK TABLE ... EXTENDED."""
-    duplicates = await describe_duplicates(plan_ctx.engine, ctx, table)
-    differing = await find_mismatched_keys(plan_ctx.engine, ctx, table)
-    return [*duplicates, *(f"Memory and DuckDB differ at key {key}" for key in differing)]
-
-
-def _describe_missing(services: InstanceServices, keyword: str, database: str, name: str) -> list[tuple[str, str]]:
-    """Return the type and text of the messages about a name that is no table."""
-    catalog = services.engine.catalog
-    if database not in catalog.databases and database not in services.system_tables.by_database:
-        return [("Error", mysql_error(1049, database).message), ("error", "Corrupt")]
-    is_view = keyword != "CHECK" and (database, name) in catalog.views
-    error = mysql_error(1347, database, name, "BASE TABLE") if is_view else mysql_error(1146, database, name)
-    return [("Error", error.message), ("status", "Operation failed")]
-
-
-def plan_maintenance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
-    """Plan ANALYZE, OPTIMIZE, CHECK or REPAIR TABLE.
-
-    The storage needs no maintenance, so these commit the open transaction and look up the tables. ANALYZE and OPTIMIZE
-    also update the statistics. CHECK ... EXTENDED looks for duplicates in unique keys and compares the row store with
-    DuckDB.
-    """
-    keyword = cur.tokens[0].upper
-    cur.accept_any("LOCAL", "NO_WRITE_TO_BINLOG")
-    cur.expect_any("TABLE", "TABLES")
-    names = cur.parse_list(cur.expect_name)
-    for database, table in names:
-        for privilege in (ANY_TABLE_PRIVILEGE,) if keyword == "CHECK" else ("SELECT", "INSERT"):
-            plan_ctx.require_on_table(privilege, database or plan_ctx.database, table)
-    text = ColumnType("varchar", 512)
-    columns = [from_type(name, text) for name in ("Table", "Op", "Msg_type", "Msg_text")]
-    if keyword == "ANALYZE" and cur.peek_any("UPDATE", "DROP"):
-        return plan_histograms(cur, plan_ctx, names, columns)
-    compares = keyword == "CHECK" and "EXTENDED" in cur.rest().upper()
-    for database, table in names if compares else ():
-        plan_ctx.require_on_table("SELECT", database or plan_ctx.database, table)  # its output reveals keys
-    finds_old_keys = keyword == "CHECK" and "UPGRADE" in cur.rest().upper()
-    while cur.accept_any("QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED", "USE_FRM") or cur.accept_word(
-        "FOR", "UPGRADE"
-    ):
-        pass
-    cur.expect_end()
-
-    async def run(ctx: SessionContext) -> Result:
-        qualified = {(database or ctx.database, table) for database, table in names}
-        if keyword in ("ANALYZE", "OPTIMIZE") and not qualified <= ctx.temporary.tables.keys():
-            plan_ctx.engine.check_write(ctx)
-        await statements.commit(ctx)
-        rows: list[tuple[str, str, str, str]] = []
-        for database, table in names:
-            schema = database or ctx.database
-            if not schema:
-                raise mysql_error(1046)
-            full, op = f"{schema}.{table}", keyword.lower()
-            definition = ctx.overlay_temporary_tables(plan_ctx.engine.catalog).table(schema, table)
-            if definition is None:
-                rows += [(full, op, *row) for row in _describe_missing(plan_ctx.services, keyword, schema, table)]
-            elif ctx.table_locks and not definition.temporary and (schema, table) not in ctx.table_locks:
-                rows.append((full, op, "Error", mysql_error(1100, table).message))
-                rows.append((full, op, "status", "Operation failed"))
-            elif definition.id in plan_ctx.engine.crashed:
-                rows.append((full, op, "Error", mysql_error(1194, table).message))
-                rows.append((full, op, "error", "Corrupt"))
-            elif compares and (findings := await _check_rows(plan_ctx, ctx, definition)):
-                rows += [(full, op, "Error", finding) for finding in findings]
-                rows.append((full, op, "error", "Corrupt"))
-            elif keyword == "REPAIR":
-                rows.append((full, op, "note", "The storage engine for the table doesn't support repair"))
-            else:
-                if keyword != "CHECK":
-                    await analyze_table(definition, plan_ctx.services, ctx)
-                if finds_old_keys and has_old_keys(definition):
-                    rows.append((full, op, "note", "Table has old collation keys; ALTER TABLE ... FORCE updates them"))
-                if keyword == "OPTIMIZE":
-                    note = "Table does not support optimize, doing recreate + analyze instead"
-                    rows.append((full, op, "note", note))
-                rows.append((full, op, "status", "OK"))
-        return ResultSet(columns, rows)
-
-    return ActionPlan(run, columns=columns)
 
 
 def plan_alter_instance(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

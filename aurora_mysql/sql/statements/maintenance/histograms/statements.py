@@ -15,9 +15,9 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Result, ResultColumn, ResultSet
-from aurora_mysql.sql.statements.admin.histograms.buckets import MAX_BUCKETS, compute_histogram, find_data_type
-from aurora_mysql.sql.statements.admin.histograms.validation import HistogramError, validate_histogram
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun
+from aurora_mysql.sql.statements.maintenance.histograms.buckets import MAX_BUCKETS, compute_histogram, find_data_type
+from aurora_mysql.sql.statements.maintenance.histograms.validation import HistogramError, validate_histogram
 
 _NOT_FOUND = "No histogram statistics found for column '{}'."
 

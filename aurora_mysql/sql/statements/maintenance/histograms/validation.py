@@ -12,7 +12,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS, COLLATIONS
 from aurora_mysql.catalog.collations.sort_keys import text_sort_key
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
-from aurora_mysql.sql.statements.admin.histograms.buckets import MAX_BUCKETS, STRING_PREFIX
+from aurora_mysql.sql.statements.maintenance.histograms.buckets import MAX_BUCKETS, STRING_PREFIX
 
 _NUMBER = (int, float, Decimal)
 _ATTRIBUTES: dict[str, tuple[type, ...]] = {
