@@ -145,7 +145,7 @@ class RestrictionFinder:
         """Conclude `a IN (SELECT b FROM t WHERE c)` from `EXISTS (SELECT * FROM t WHERE b = a AND c)`."""
         tests = [part for condition in query.where for part in split_conjuncts(condition)]
         own = tuple(filter(self._is_known, tests))
-        for test in tests if own else ():
+        for test in tests:
             if isinstance(test, tree.Comparison) and test.operator == "=":
                 for column, value in (test.operands, test.operands[::-1]):
                     values = Select(sources=query.sources, where=own, items=(value,))

@@ -197,6 +197,8 @@ def choose_search(
     if not best.is_obvious:
         best.others = [one for one in searches[1:] if one.index in indexes or one.inverted or one.is_ordered]
         best.others += () if demanded else further
+        if len(best.scans) > 1 and wanted_order.is_limited and not demanded and known.ordered[0] in indexes:
+            best.others += [Search(table, ((known.ordered[0], (Range(),)),))]  # it has the order of the union
     for search in best.others:
         search.usable = usable
     best.usable = usable

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Execution, PacketEncoder
@@ -178,7 +179,7 @@ async def predict_duckdb_reason(
     if program is None:
         return DuckDbReason.QUERY_FORM if ctx.settings.aurora_memory_plans else DuckDbReason.SESSION_STATE
     for use in program.tables:
-        if await open_for_program(tx, use, latest=False) is None and not use.is_fetched:
+        if await open_for_program(tx, use, latest=True) is None and not use.is_fetched:
             return DuckDbReason.FULL_SCAN if use.is_scanned else DuckDbReason.NOT_IN_ROW_STORE
     return None
 
@@ -190,6 +191,9 @@ def list_literals(params: Sequence[Value]) -> Row:
 
 async def open_for_program(tx: Transaction, use: TableUse, *, latest: bool, may_scan: bool = False) -> TableView | None:
     """Return a table of a program, unless the row store lacks it. Without `may_scan`, only a small one is scanned."""
+    if use.scanned_instead:
+        others = [await open_for_program(tx, TableUse(one, True), latest=latest) for one in use.scanned_instead]
+        use = replace(use, is_scanned=not all(others))
     is_scanned = use.is_scanned and not may_scan
     if use.has_terms and not use.is_scanned and (stored := tx.engine.row_store.table(use.table.id)) is not None:
         stored.policy.want()  # a few scans cost as much as the load

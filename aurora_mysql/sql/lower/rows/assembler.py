@@ -14,6 +14,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.sql.bound_tree.tree import PythonFunction
@@ -63,6 +64,7 @@ class Assembler:
         self._tables: dict[int, TableUse] = {}
         #: The ids of the tables that the program must scan, whichever candidates it chooses.
         self.scanned_tables: set[int] = set()
+        self._scanned_instead: dict[int, tuple[Table, ...]] = {}
         self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
@@ -168,6 +170,11 @@ class Assembler:
             use.table, False, earlier.is_fetched and use.is_fetched, earlier.has_terms or use.has_terms
         )
 
+    def offer_scans(self, avoided: set[int], scanned: set[int]) -> None:
+        """Record that a candidate which scans some tables needs no scan of the `avoided` ones."""
+        for table_id in avoided - scanned:
+            self._scanned_instead[table_id] = tuple(self._tables[one].table for one in scanned)
+
     def finish(self) -> RowProgram:
         instructions, labels = list[Data](), [0] * self.make_label()
         for item in (*self._prologue, *self._body, "Halt"):
@@ -200,8 +207,10 @@ class Assembler:
                 raise
             raise NeedsDuckDB from error  # a separator with bytes that are not UTF-8
         size_bytes = _BYTES_PER_CHAR * len(text) + sum(len(one) for one in constants if isinstance(one, str | bytes))
-        uses = [replace(use, is_scanned=True) if at in self.scanned_tables else use for at, use in self._tables.items()]
-        return RowProgram(native, tuple(uses), tuple(self._calls), self.needs_python, size_bytes)
+        uses = dict(self._tables)
+        for at in self.scanned_tables:
+            uses[at] = replace(uses[at], is_scanned=True, scanned_instead=self._scanned_instead.get(at, ()))
+        return RowProgram(native, tuple(uses.values()), tuple(self._calls), self.needs_python, size_bytes)
 
 
 def describe_zone(zone: tzinfo) -> bytes | int:

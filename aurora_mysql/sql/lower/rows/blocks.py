@@ -132,6 +132,9 @@ class BlockCompiler:
             return 0
         if self._compiler.locks is not None and any(one.search and one.search.tie_parts for one in plan.loops.loops):
             return 0  # a locking cursor has only one direction
+        first = plan.loops.loops[plan.count_one_row_loops() :][:1]
+        if any(len(search.scans) > 1 for loop in first for search in loop.searches):
+            return 0  # a union finds and locks all its keys first
         if (sorted_terms := plan.count_sorted(self._first_order)) == len(self._first_order):
             return 2
         return int(sorted_terms > 0 and not self._select.having and not self._select.distinct)

@@ -57,6 +57,8 @@ class ChoiceCompiler:
                 code.emit("Jump", end)
                 code.place(candidate["end"])
                 scanned.append(code.scanned_tables)
+                if any(search.has_subquery for search in nest.loops[0].searches):
+                    code.offer_scans(scanned[0], scanned[-1])
         code.emit("EndChoice")
         code.scanned_tables = earlier_scans | scanned[0] if all(scanned) else earlier_scans
         return buffer

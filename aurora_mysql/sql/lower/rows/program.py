@@ -27,12 +27,14 @@ class TableUse:
         is_scanned: some loop reads all of its rows, which suits only a small table.
         is_fetched: all loops give one whole primary key, so they also work without the row store.
         has_terms: it reads an inverted index, for which DuckDB has only a slow scan.
+        scanned_instead: another candidate avoids its scan, by a subquery that scans these tables.
     """
 
     table: Table
     is_scanned: bool = False
     is_fetched: bool = True
     has_terms: bool = False
+    scanned_instead: tuple[Table, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -134,4 +134,6 @@ def plan_explanation(statement: Statement, plan_ctx: PlanContext) -> Plan:
     tree = _parse(shape, inner.text, plan_ctx)
     plan = plan_explain(tree, plan_ctx, form=form, analyze=analyze)
     check_explain(plan_ctx.engine.catalog, plan_ctx.ctx, plan_ctx.needs)
+    if (hint_error := unknown_key(tree, plan_ctx)) is not None:
+        plan_ctx.ctx.warn("Warning", hint_error.errno, hint_error.message)  # earlier releases accepted it
     return plan

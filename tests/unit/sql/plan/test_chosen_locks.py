@@ -5,7 +5,8 @@ from __future__ import annotations
 import pymysql
 import pytest
 
-from tests.support.local_server import query, run_local_server
+from aurora_mysql.sql.run import row_runner
+from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import THREADS, count_native, use_core_at_once
 from tests.support.query_session import bypass_row_store
 
@@ -105,6 +106,7 @@ def test_locking_read_sees_no_phantom(sessions, condition, change):
     ("sql", "locked"),
     [
         ("FROM orders o WHERE status = 'done' ORDER BY created_at LIMIT 2", [1, 2]),
+        ("FROM orders o WHERE status = 'done' OR customer_id = 9 LIMIT 2", [1, 2]),
         # The scan in the order of created_at is abandoned, and must leave no lock behind.
         ("FROM orders o WHERE status = 'new' ORDER BY created_at LIMIT 2", list(range(ROWS - 99, ROWS + 1))),
         ("FROM orders o JOIN customers c ON c.id = customer_id WHERE tenant_id = 1 AND email = 'c700'", [700]),
@@ -114,3 +116,21 @@ def test_only_the_chosen_plan_takes_locks(sessions, sql, locked):
     owner, other = sessions
     assert [key for (key,) in query(owner, f"SELECT o.id {sql} FOR UPDATE")] == locked[:2]
     assert list_locked(other) == locked
+
+
+def test_small_table_in_exists_supplies_the_keys_of_a_large_one(sessions, monkeypatch):
+    monkeypatch.setattr(row_runner, "MAX_SCANNED_ROWS", ROWS // 2)
+    owner, other = sessions
+    query(owner, "CREATE TABLE refunds (order_id INT PRIMARY KEY) SELECT 700 AS order_id")
+    query(owner, "UPDATE orders SET n = 1 WHERE EXISTS (SELECT * FROM refunds WHERE order_id = orders.id)")
+    assert list_locked(other) == [700]
+
+
+@pytest.mark.parametrize("form", ["TRADITIONAL", "TREE", "JSON"])
+def test_explain_takes_no_lock_and_no_snapshot(sessions, form):
+    (owner, other), read = sessions, "SELECT n FROM orders WHERE id = 700"
+    query(owner, f"EXPLAIN FORMAT={form} UPDATE orders SET n = 0 WHERE {ORDINARY[0]}")
+    query(owner, f"EXPLAIN FORMAT={form} {in_duckdb(read)}")
+    query(other, "UPDATE orders SET n = n + 1 WHERE id = 700")
+    other.commit()
+    assert query(owner, read) == query(other, read)

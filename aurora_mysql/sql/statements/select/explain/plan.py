@@ -1,4 +1,7 @@
-"""EXPLAIN, which shows the plan of the executor that would run the statement now."""
+"""EXPLAIN, which shows the plan of the executor that would run the statement now.
+
+Without ANALYZE it reads the newest rows, so that it doesn't start the transaction's snapshot.
+"""
 
 from __future__ import annotations
 
@@ -128,6 +131,8 @@ class ExplainPlan:
         counts = self.query[2].loops.get(step.loop) if self.query and step.loop else None
         if step.access in ("const", "eq_ref", "fulltext"):
             rows = 1
+        elif counts is not None and "Using index for group-by" in step.extras:
+            rows = max(counts.rows, 1)
         elif counts is not None and counts.estimate is not None and not counts.is_lower_bound:
             rows = counts.estimate
         elif step.table is not None and not step.writes_only:
@@ -141,14 +146,14 @@ class ExplainPlan:
     async def _estimate_rows(self, step: Step, table: Table, tx: Transaction) -> int:
         """Estimate the rows of a step from DuckDB's statistics, because no probe has counted them."""
         name = table.physical_name
-        result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table])
+        result = await run_query(tx, f"SELECT count(*) FROM {name}", tables=[table], latest=True)
         rows = int(result.rows[0][0])
         if step.access in (None, "ALL", "index") or not rows:
             return rows
         if step.access != "ref":
             return max(1, rows // 3)  # the customary selectivity estimate for a range
         column = '"' + table.columns[step.first_position].name.replace('"', '""') + '"'
-        result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table])
+        result = await run_query(tx, f"SELECT stats({column}) FROM {name} LIMIT 1", tables=[table], latest=True)
         distinct_count = dict(result.rows[0][0] or {}).get("approx_unique") if result.rows else None
         return max(1, rows // int(distinct_count)) if distinct_count else rows
 
@@ -159,9 +164,8 @@ class ExplainPlan:
         relations = await load_system_tables(select.relations, ctx, self.services)
 
         async def explained(option: str) -> str:
-            result = await run_query(
-                tx, f"EXPLAIN ({option}FORMAT JSON) {select.sql}", values, tables=select.tables, relations=relations
-            )
+            sql, latest = f"EXPLAIN ({option}FORMAT JSON) {select.sql}", not self.analyze
+            result = await run_query(tx, sql, values, tables=select.tables, relations=relations, latest=latest)
             return str(result.rows[-1][-1])
 
         plan = await explained("ANALYZE, " if self.analyze else "")
@@ -178,7 +182,7 @@ async def _sample(
     """Run the start of a query. Its warnings and errors are not those of EXPLAIN, unless they interrupt that too."""
     warning_count = len(ctx.warnings)
     try:
-        await try_run(select.program, ctx, tx, params, observe=trace.observe)
+        await try_run(select.program, ctx, tx, params, latest=True, observe=trace.observe)
     except MySQLError as error:
         if error.errno in _INTERRUPTIONS:
             raise

@@ -63,7 +63,9 @@ class _TreeWriter(ExpressionWriter):
             lines = _nest(f"Sort: {', '.join(terms)}", lines)
         if select.distinct:
             lines = _nest("Remove duplicates", lines)
-        if select.limit is not None:
+        if select.limit is not None and select.offset is not None:
+            lines = _nest(f"Limit/Offset: {self._join((select.limit, select.offset), '/')} row(s)", lines)
+        elif select.limit is not None:
             lines = _nest(f"Limit: {self._format(select.limit)} row(s)", lines)
         for query in list_subqueries(plan, select):
             kind = "dependent" if self._planner.dependencies.find(query) else "run only once"
