@@ -69,6 +69,8 @@ class ForkServer:
                 self._pending_forks.append(forked)
                 socket.send_fds(connection, [request], [standard_input.fileno(), log_file.fileno()])
                 pipe.write(key)  # fits in the pipe buffer, so this does not block
+        except ConnectionError:
+            self.close()  # the fork server has already exited, which `forked` now reports
         except OSError as error:
             self.close()
             raise ConfigError(f"failed to start a process: {error}") from None

@@ -88,8 +88,12 @@ def test_children_outlive_the_fork_server(tmp_path: Path) -> None:
     run(work)
 
 
-def test_import_failure_is_reported(tmp_path: Path) -> None:
+@pytest.mark.parametrize("exits_first", [False, True])
+def test_import_failure_is_reported(tmp_path: Path, exits_first: bool) -> None:
     async def work(forks: ForkServer) -> None:
+        if exits_first:
+            forks.prepare()
+            forks._process.wait(30)
         with (tmp_path / "log").open("ab") as log_file, pytest.raises(ConfigError, match="has exited"):
             await forks.fork(["0"], log_file, b"\n")
 
