@@ -90,6 +90,10 @@ impl<'a> Execution<'a, '_> {
         let (mut ranges, mut united) = (Vec::new(), Vec::new());
         if let [scan] = &search.scans[..] {
             ranges = state.list_ranges(scan)?;
+            // One primary key needs no pages.
+            if let [key @ KeyRange::Point(_)] = &ranges[..] {
+                return Ok(Some(TableCursor { rows: self.fetch(&snapshot, &scan.index, key, 1, false)?, rest: None }));
+            }
         } else {
             for (number, scan) in search.scans.iter().enumerate() {
                 united.extend(state.list_ranges(scan)?.into_iter().map(|range| (number, range)));
