@@ -49,6 +49,7 @@ SMOKE = (
     "tests/cluster/test_events.py",
     "tests/cluster/test_online_alter.py::test_next_writer_drops_the_copy",
     "tests/cluster/test_persisted_variables.py",
+    "tests/unit/sql/plan/test_chosen_locks.py::test_only_the_chosen_plan_takes_locks",
     "tests/golden/collations",
     "tests/golden/test_cases.py::test_cases_match_mysql[text-applications/",
     "tests/golden/transactions/test_scripts.py::test_transaction_script_matches_mysql[isolation-",
