@@ -204,7 +204,8 @@ def choose_search(
     best.usable = usable
     if not best.is_ordered:
         best.backwards = bool(order := best.list_order()) and all(descends for _, descends in order)
-        is_top_n = wanted_order.is_limited and not wanted_order.for_groups
+        # Whether unique keys have `others` depends on the length of their list, which padding changes.
+        is_top_n = wanted_order.is_limited and not wanted_order.for_groups and not best.has_unique_keys
         best.has_ties_in_key_order = is_top_n and any(one.is_ordered for one in best.others)
     if known.key is not None and best.index.is_primary and len(best.scans) == 1 and best.has_unique_keys:
         best.index, best.scans = known.key, ((known.key, best.scans[0][1]),)

@@ -83,3 +83,11 @@ def test_condition_that_excludes_the_common_value_reads_few_rows(connection, con
     for change in ("BEGIN", "UPDATE job SET state = 'done\x01' WHERE id = 500", "COMMIT"):
         query(connection, change)
         assert query(connection, sql) == query(connection, scanned)
+
+
+def test_order_of_ties_does_not_depend_on_the_padding_of_a_list(connection):
+    query(connection, "CREATE TABLE coded (id INT PRIMARY KEY, code INT UNIQUE, score INT, KEY (score))")
+    query(connection, "INSERT INTO coded VALUES (1, 2, 0), (2, 1, 0)")
+    for padding in ("", ", 2" * 30):
+        sql = f"SELECT id FROM coded WHERE code IN (1, 2{padding}) ORDER BY score LIMIT 2"
+        assert query(connection, sql) == [(2,), (1,)]
