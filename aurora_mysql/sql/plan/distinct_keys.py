@@ -24,7 +24,7 @@ _NO_COLUMN = -1
 
 @dataclass(frozen=True, slots=True)
 class _Needs:
-    """What a block needs of its table's columns, which are given by position.
+    """Describes what a block needs of its table's columns, which are given by position.
 
     Attributes:
         keys, distinct, extremes: those of the groups, of aggregates with DISTINCT, and of MIN and MAX.

@@ -15,7 +15,7 @@ const MIN_SAMPLE_ROWS: usize = 16;
 /// A range with more entries counts as unlimited.
 const MAX_COUNTED_ENTRIES: usize = 32_000;
 
-/// What DuckDB needs to start a query.
+/// DuckDB needs this much work to start a query.
 const DUCKDB_START_WORK: f64 = 150_000.0;
 /// DuckDB skips most row groups of a very large table, or scans them in parallel.
 const DUCKDB_WORK_PER_TABLE_ROW: f64 = 0.5;
@@ -32,7 +32,7 @@ const RESULT_VALUE_WORK: usize = 4;
 /// Python's objects for all rows are built at once, with the GIL.
 const MAX_OBJECT_WORK: usize = 3 * MAX_WORK;
 
-/// Who runs a query, and takes its rows.
+/// Identifies the caller that runs a query and takes its rows.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Consumer {
     /// A native session, whose thread serves other sessions too, and which sends its response at once.
@@ -50,7 +50,7 @@ impl Consumer {
     }
 }
 
-/// What a loop over a table has done since its cursor was opened.
+/// Records what a loop over a table has done since its cursor was opened.
 #[derive(Clone, Copy, Default)]
 pub struct LoopProgress {
     /// The loop probably ends after this many entries.

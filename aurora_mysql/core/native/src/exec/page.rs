@@ -20,7 +20,7 @@ const MAX_PAGE_ENTRIES: usize = 4096;
 const ENTRIES_PER_SEARCH: usize = 12;
 const COVERED_ROW_WORK: usize = 2;
 
-/// What one page of a search leaves to the next.
+/// Holds the state that one page of a search leaves to the next.
 #[derive(Default)]
 pub struct Progress {
     /// How many more entries are only counted.

@@ -171,7 +171,7 @@ pub struct Search {
     pub reading: Reading,
 }
 
-/// What a search of one index without locks may leave out. The program has the same result if it leaves out less.
+/// Says what a search of one index without locks may leave out. Leaving out less gives the same result.
 #[derive(Default, Deserialize)]
 pub struct Reading {
     /// Where the row's first columns come from, if the program needs nothing else of it.
