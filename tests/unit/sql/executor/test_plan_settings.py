@@ -12,6 +12,7 @@ import pytest
 
 import aurora_mysql.sql
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -19,8 +20,10 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS
 from aurora_mysql.sql.result import ResultSet
+from aurora_mysql.sql.statements.row_expressions import row_expression
 from tests.rig import golden
 from tests.rig.case_file import read
+from tests.support.local_server import query, run_local_server
 from tests.support.schema_session import SchemaSession, with_session
 
 #: Session attributes that `Planning.environment` reads, or that prevent a plan from being cached.
@@ -77,6 +80,14 @@ def test_planners_read_only_cache_key_settings(tmp_path: Path, monkeypatch: pyte
         made: Any = context(self, ctx, text, params)
         made.ctx = RecordingSession(ctx, asked)
         return made
+
+    def bind_for_privileges(*arguments: Any) -> None:
+        """Bind a value that each execution plans again. The plan keeps only its privileges, not a variable's type."""
+        unread = {"user_variables"} - asked
+        bind_statement(*arguments)
+        asked.difference_update(unread)
+
+    monkeypatch.setattr(row_expression, "bind_statement", bind_for_privileges)
 
     async def work(schema: SchemaSession) -> int:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine)
@@ -142,3 +153,12 @@ def test_changed_setting_takes_effect_immediately(
         return found
 
     assert with_session(tmp_path, work) == answers
+
+
+def test_cached_insert_follows_the_type_of_a_variable_in_a_subquery(tmp_path: Path) -> None:
+    with run_local_server(tmp_path) as server, server.connect() as connection:
+        query(connection, "CREATE TABLE t (id SERIAL, v VARCHAR(9))")
+        for value in ("1", "2", "3", "1.5", "'text'"):
+            query(connection, f"SET @k = {value}")
+            query(connection, "INSERT INTO t (v) VALUES ((SELECT @n := @k))")
+        assert query(connection, "SELECT GROUP_CONCAT(v ORDER BY id) FROM t") == [("1,2,3,1.5,text",)]

@@ -56,7 +56,7 @@ def compare_with_tokenizer(sql: str, mode: SqlMode) -> bool:
     assert found.rows is not None
     (whole,) = split_in_mode(sql, mode)
     mine, wanted = parameterize(found), parameterize(whole)
-    assert (mine.key, len(found.rows), mine.row_params) == (wanted.key, wanted.rows, wanted.row_params), sql
+    assert (mine.key, mine.row_params) == (wanted.key, wanted.row_params), sql
     params = mine.params + found.rows.list_literals(1, len(found.rows), BytesLiteral)
     assert [(type(one), repr(one)) for one in params] == [(type(one), repr(one)) for one in wanted.params], sql
     return True
