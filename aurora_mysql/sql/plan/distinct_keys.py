@@ -18,7 +18,7 @@ from aurora_mysql.sql.plan.indexes import describe_indexes, has_stored_order
 from aurora_mysql.sql.plan.joins import BlockPlan, Loop, Loops, covers, find_column, find_key_column, reads_ungrouped
 from aurora_mysql.sql.plan.searches import Range, Search
 
-#: Stands for a value that is no column of the table, and so is in no index.
+#: This position marks a value that is not a column of the table, so that it matches no index.
 _NO_COLUMN = -1
 
 

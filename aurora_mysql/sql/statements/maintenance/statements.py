@@ -28,7 +28,7 @@ async def _check_rows(plan_ctx: PlanContext, ctx: SessionContext, table: Table) 
 
 
 def _describe_missing(services: InstanceServices, keyword: str, database: str, name: str) -> list[tuple[str, str]]:
-    """Return the type and text of the messages about a name that is no table."""
+    """Return the type and text of the messages about a name that does not refer to a table."""
     catalog = services.engine.catalog
     if database not in catalog.databases and database not in services.system_tables.by_database:
         return [("Error", mysql_error(1049, database).message), ("error", "Corrupt")]

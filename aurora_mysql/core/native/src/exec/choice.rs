@@ -247,7 +247,7 @@ impl<'a> Execution<'a, '_> {
                     continue;
                 }
                 let cost = self.estimate(choice, candidate, &trial.counts)?;
-                // After several wrong guesses, an early stop is no longer assumed.
+                // After several abandoned candidates, the estimate assumes that no scan stops early.
                 let reads = if trial.abandoned.len() < MAX_ABANDONED { cost.reads } else { cost.all_reads };
                 let reads = trial.abandoned.iter().filter(|it| it.0 == number).fold(reads, |most, it| most.max(it.1));
                 if reads + if best == 0 { MIN_SAVED_READS } else { 0.0 } < lowest {

@@ -201,7 +201,7 @@ impl State<'_> {
         let Cursor::Table(cursor) = &self.cursors[at] else { return Ok(0) };
         let LoopProgress { wanted, rows, counted, total_rows, .. } = self.loops[at];
         let (rows, buffered) = (counted + rows, cursor.count_buffered());
-        // A loop that has passed its LIMIT rejects rows, and probably goes on for as long again.
+        // If filters have made a loop read more rows than its LIMIT, the estimate assumes the same excess again.
         let limited =
             ((wanted.saturating_sub(counted) as f64 / results_per_row.max(1.0)) as usize).abs_diff(rows - counted);
         let limited = limited.min(self.choices.find_next_review().saturating_sub(self.rows_read));
