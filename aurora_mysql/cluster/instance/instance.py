@@ -21,6 +21,7 @@ from aurora_mysql.cluster.instance.context import EXIT_FAILED, EXIT_FENCED, Inst
 from aurora_mysql.cluster.instance.custom_endpoints import CustomListeners
 from aurora_mysql.cluster.instance.damaged_file import DamageWatch
 from aurora_mysql.cluster.instance.endpoints import EndpointListeners
+from aurora_mysql.cluster.instance.engine_options import build_engine_options
 from aurora_mysql.cluster.instance.full_disk import DiskSpaceReclaimer
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
 from aurora_mysql.cluster.instance.internal_sql import run_internal_sql
@@ -42,7 +43,6 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS, apply_s3_access
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.errors import (
     AuroraError,
@@ -130,7 +130,7 @@ class Instance(InstanceContext):
         tasks = [asyncio.create_task(self._run_ticks())]
         try:
             await self._start()
-            tasks.append(asyncio.create_task(malloc_tuning.adapt_to_workload()))
+            tasks.append(asyncio.create_task(malloc_tuning.adapt_to_workload(self.config.memory_bytes)))
             await self._serve_until_stopped()
             await self._stop()
         finally:
@@ -228,24 +228,10 @@ class Instance(InstanceContext):
         reader = self.volume_reader
         first_lsn, known_vdl = await asyncio.to_thread(_read_log_range, reader)
         vdl = known_vdl or 0
-        options = EngineOptions(
-            duckdb_threads=config.duckdb_threads,
-            memory_limit_bytes=config.memory_limit_bytes,
-            row_store_bytes=config.row_store_bytes,
-            cache_file_bytes=config.cache_file_bytes,
-            disk_cache_bytes=config.disk_cache_bytes,
-            plan_cache_bytes=config.plan_cache_bytes,
-            uncommitted_rows_bytes=config.uncommitted_rows_bytes,
-            core_threads=config.core_threads,
-            query_threads=config.query_threads,
-            long_queries=config.long_queries,
-            commit_timeout_s=config.commit_timeout_s,
-            root_key=self.root,
-        )
         engine = await open_engine(
             self.directory.instance(self.spec.id),
             instance_id=self.spec.id,
-            options=options,
+            options=build_engine_options(config, self.root),
             bootstrap=bootstrap if postgresql is None else [*bootstrap, postgresql.bootstrap],
             checkpoints=self.checkpoints,
             first_lsn=first_lsn,

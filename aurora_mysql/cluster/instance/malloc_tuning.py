@@ -3,7 +3,8 @@
 By default glibc raises its mmap threshold as large blocks are freed, and uses one arena per thread. A few BLOBs a
 second then fragment the heap until it is twice its live size. A fixed low threshold avoids that, but slows bulk work by
 a tenth, so the threshold is raised while bulk work lasts. Transparent huge pages are also enabled only for bulk work;
-otherwise the kernel keeps merging sparsely used pages into 2 MiB pages.
+otherwise the kernel keeps merging sparsely used pages into 2 MiB pages. An instance that has used up its `memory_bytes`
+does without both, and returns freed memory more often.
 """
 
 from __future__ import annotations
@@ -14,6 +15,10 @@ import math
 import resource
 import time
 from collections import deque
+from pathlib import Path
+from typing import BinaryIO
+
+import pyarrow as pa
 
 #: From malloc.h.
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
@@ -27,6 +32,8 @@ _BULK_PAGES, _BULK_S = 25_000, 20.0
 _POLL_S = 0.1
 #: The minimum interval of malloc_trim, and the maximum share of time spent in it, since it blocks allocations.
 _TRIM_S, _TRIM_SHARE = 2.0, 0.001
+#: The same while the instance exceeds its total.
+_URGENT_TRIM_S, _URGENT_TRIM_SHARE = 0.2, 0.01
 
 _LIBC = ctypes.CDLL(None)
 _IS_GLIBC = hasattr(_LIBC, "mallopt") and hasattr(_LIBC, "malloc_trim")
@@ -55,6 +62,8 @@ def set_bulk_mode(is_bulk: bool) -> float:
         _allow_huge_pages(is_bulk)
         if not is_bulk:
             _LIBC.malloc_trim(0)
+    if not is_bulk:
+        pa.default_memory_pool().release_unused()
     return time.thread_time() - began_s
 
 
@@ -78,12 +87,21 @@ class BulkDetector:
         return self.is_bulk != was_bulk
 
 
-async def adapt_to_workload() -> None:
-    """Adapt the malloc settings to the workload until cancelled."""
-    detector, due_s = BulkDetector(), time.monotonic() + _TRIM_S
-    while True:
-        now_s = time.monotonic()
-        if detector.update(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt) or now_s > due_s:
-            took_s = await asyncio.to_thread(set_bulk_mode, detector.is_bulk)
-            due_s = now_s + max(_TRIM_S, took_s / _TRIM_SHARE)
-        await asyncio.sleep(_POLL_S)
+def _read_resident_bytes(statm: BinaryIO) -> int:
+    statm.seek(0)
+    return int(statm.read().split()[1]) * resource.getpagesize()
+
+
+async def adapt_to_workload(total_bytes: int) -> None:
+    """Adapt the malloc settings to the workload until cancelled. `total_bytes` is `memory_bytes`, or 0."""
+    detector, was_bulk, changed_s, took_s = BulkDetector(), False, time.monotonic(), 0.0
+    with Path("/proc/self/statm").open("rb", buffering=0) as statm:
+        while True:
+            now_s = time.monotonic()
+            detector.update(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt)
+            is_over = bool(total_bytes) and _read_resident_bytes(statm) > total_bytes
+            is_bulk = detector.is_bulk and not is_over
+            interval_s, share = (_URGENT_TRIM_S, _URGENT_TRIM_SHARE) if is_over else (_TRIM_S, _TRIM_SHARE)
+            if is_bulk != was_bulk or now_s > changed_s + max(interval_s, took_s / share):
+                was_bulk, changed_s, took_s = is_bulk, now_s, await asyncio.to_thread(set_bulk_mode, is_bulk)
+            await asyncio.sleep(_POLL_S)

@@ -19,6 +19,7 @@ from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.placement import Placement
 from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.memory_shares import size_recent_redo
 from aurora_mysql.cluster.state.recovery_file import RecoveryUploader
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.schema_draft import drop_drafts
@@ -84,6 +85,7 @@ class WriterTerm:
             epoch=volume.epoch,
             vdl=instance.engine.visible_lsn,
             topology=lambda: topology.to_wire(self.replica_host_status()),
+            ring_bytes=size_recent_redo(instance.config.memory_bytes),
         )
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
         instance.engine.get_reader_pressure = self.stream.get_pressure

@@ -120,6 +120,7 @@ class ClusterConfig:
     key_check_interval_s: float = 60.0
     key_grace_s: float = 3600.0
     duckdb_threads: int = 2
+    memory_bytes: int = 0
     memory_limit_bytes: int = 1 << 30
     row_store_bytes: int = 128 << 20
     cache_file_bytes: int = 1 << 40
@@ -350,6 +351,7 @@ SECTIONS: dict[str, dict[str, str]] = {
     },
     "engine": {
         "duckdb_threads": "duckdb_threads",
+        "memory_bytes": "memory_bytes",
         "memory_limit_bytes": "memory_limit_bytes",
         "row_store_bytes": "row_store_bytes",
         "cache_file_bytes": "cache_file_bytes",

@@ -26,6 +26,7 @@ from aurora_mysql.cluster.state.config_values import (
     unit_of,
 )
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
+from aurora_mysql.cluster.state.memory_shares import MIN_TOTAL_BYTES
 from aurora_mysql.cluster.state.webhook_urls import parse_destinations
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.roster import PORTS
@@ -72,6 +73,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "key_check_interval_s": (0.1, 86_400),
     "key_grace_s": (0, 30 * 86_400),
     "duckdb_threads": (1, 256),
+    "memory_bytes": (0, 1 << 46),
     "memory_limit_bytes": (64 << 20, 1 << 46),
     "row_store_bytes": (1 << 20, 1 << 46),
     "cache_file_bytes": (0, 1 << 46),
@@ -116,6 +118,9 @@ def check(config: ClusterConfig) -> None:
             f"machine_timeout_s is {config.machine_timeout_s}; it must be 0, or between {MIN_MACHINE_TIMEOUT_S:g} and"
             f" {MAX_MACHINE_TIMEOUT_S:g}"
         )
+    if 0 < config.memory_bytes < MIN_TOTAL_BYTES:
+        minimum = format_amount(MIN_TOTAL_BYTES, "bytes")
+        raise ConfigError(f"[engine] memory_bytes is {config.memory_bytes}; it must be 0, or at least {minimum}")
     if 0 < config.disk_cache_bytes < _MIN_DISK_CACHE_BYTES:
         raise ConfigError(f"[engine] disk_cache_bytes is {config.disk_cache_bytes}; it must be 0, or at least 64 MiB")
     for name in HOSTS:

@@ -30,6 +30,7 @@ from aurora_mysql.cluster.state.config_values import (
     unit_of,
 )
 from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, row_store_share_bytes
+from aurora_mysql.cluster.state.memory_shares import SHARED_SETTINGS, divide_memory
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.system_memory import memory_bytes
 
@@ -73,12 +74,24 @@ def load_config(
         raise ConfigError("[encryption] enabled is false, but a key is set: remove one of the two settings")
     config = ClusterConfig(**values, said=explicit)
     check(config)
-    instances = len(config.instances) or config.readers + 1
-    if "row_store_bytes" not in values:
-        config = dataclasses.replace(config, row_store_bytes=row_store_share_bytes(memory_bytes(), instances))
-    if "memory_limit_bytes" not in values:
-        config = dataclasses.replace(config, memory_limit_bytes=duckdb_share_bytes(memory_bytes(), instances))
-    return config
+    return _size_caches(config)
+
+
+def _size_caches(config: ClusterConfig) -> ClusterConfig:
+    """Derive the memory settings that weren't given from `memory_bytes`, or else from the machine's memory."""
+    given = {name: size for name in SHARED_SETTINGS if name in config.said and (size := getattr(config, name))}
+    sizes: dict[str, Any]
+    if config.memory_bytes:
+        sizes = divide_memory(config.memory_bytes, given)
+        del sizes["uncommitted_rows_bytes"]  # exceeding it is an error, so it keeps its large default
+    else:
+        instances = len(config.instances) or config.readers + 1
+        sizes = {
+            "row_store_bytes": row_store_share_bytes(memory_bytes(), instances),
+            "memory_limit_bytes": duckdb_share_bytes(memory_bytes(), instances),
+            **given,
+        }
+    return dataclasses.replace(config, **sizes)
 
 
 def find_data_dir(path: Path | None) -> Path:

@@ -27,10 +27,12 @@ def apply_resources(config: ClusterConfig, settings: Settings, instance_id: str)
     DuckDB gets half of the memory and the row store a quarter. The rest is left for sessions, plans and transactions.
     """
     if settings is None or instance_id not in settings:
-        return config, Resources(config.memory_limit_bytes + config.row_store_bytes, config.duckdb_threads)
+        total_bytes = config.memory_bytes or config.memory_limit_bytes + config.row_store_bytes
+        return config, Resources(total_bytes, config.duckdb_threads)
     resources = Resources(int(settings[instance_id]["memory_bytes"]), int(settings[instance_id]["threads"]))
     sized = dataclasses.replace(
         config,
+        memory_bytes=resources.memory_bytes,
         memory_limit_bytes=max(resources.memory_bytes // 2, _MIN_DUCKDB_BYTES),
         row_store_bytes=max(resources.memory_bytes // 4, _MIN_ROW_STORE_BYTES),
         duckdb_threads=max(resources.threads, 1),
