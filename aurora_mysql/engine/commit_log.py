@@ -15,8 +15,9 @@ from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, mysql_error
 from aurora_mysql.redo.codec import encode_changes, encode_commit
-from aurora_mysql.redo.column_rows import ColumnsBefore, is_columnar
+from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled
 from aurora_mysql.util.gil import yield_gil
 from aurora_mysql.util.histogram import DurationHistogram
 
@@ -364,14 +365,9 @@ class CommitLog:
     def _count_rows(self, commit: Commit) -> None:
         for change in commit.changes:
             self.rows_deleted += len(change.deletes)
-            old_values = None if change.before is None else change.before.upserts
-            if old_values is None:
-                self.rows_inserted += len(change.upserts)
-            else:
-                # Old values that are stored as columns come from a bulk UPDATE, which inserts nothing.
-                inserted = 0 if isinstance(old_values, ColumnsBefore) else old_values.count(None)
-                self.rows_inserted += inserted
-                self.rows_updated += len(old_values) - inserted
+            inserted = count_inserted(change)
+            self.rows_inserted += inserted
+            self.rows_updated += len(change.upserts) - inserted
 
 
 def _adds_rows(commit: Commit, binlog: BinlogHooks | None) -> bool:
@@ -389,7 +385,7 @@ def is_large(commit: Commit) -> bool:
     """Return True if the commit's rows take long to encode."""
     rows = 0
     for change in commit.changes:
-        if is_columnar(change):
+        if is_columnar(change) or is_spilled(change):
             return True
         rows += len(change.upserts) + len(change.deletes)
     return rows > MAX_INLINE_ENCODED_ROWS

@@ -14,19 +14,11 @@ from typing import Any
 import msgpack
 import zstandard
 
-from aurora_mysql.core._native import decode_changes, encode_change
+from aurora_mysql.core._native import decode_changes
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.catalog_codec import decode_delta, encode_delta
-from aurora_mysql.redo.column_rows import (
-    ColumnRows,
-    ColumnsBefore,
-    is_columnar,
-    pack_arrow,
-    pack_before,
-    unpack_arrow,
-    unpack_before,
-)
+from aurora_mysql.redo.change_codec import build_change, find_flags
 from aurora_mysql.redo.header import (
     FLAG_ARROW,
     FLAG_ARROW_BEFORE,
@@ -39,7 +31,8 @@ from aurora_mysql.redo.header import (
     RAW_LENGTH,
     StoredRecord,
 )
-from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
+from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
+from aurora_mysql.redo.spilled_changes import read_packed
 
 #: Largest record body by default (bytes).
 PART_BYTES = 4 << 20
@@ -82,21 +75,8 @@ def encode_changes(changes: Sequence[TableChange], pause: Callable[[], None] = _
     packed: list[bytes] = [_contexts.packer.pack_array_header(len(changes))]
     for change in changes:
         pause()
-        packed.append(encode_change(_pack_columns(change) if is_columnar(change) else change))
+        packed.append(read_packed(change)[0])
     return b"".join(packed)
-
-
-def _pack_columns(change: TableChange) -> TableChange:
-    """Return the change with an Arrow stream in place of each columnar part."""
-    before = change.before and RowsBefore(*map(_pack_if_columnar, (change.before.upserts, change.before.deletes)))
-    return TableChange(change.table_id, _pack_if_columnar(change.upserts), _pack_if_columnar(change.deletes), before)
-
-
-def _pack_if_columnar(rows: Any) -> Any:
-    """Encode `rows` with Arrow if they are columnar; otherwise return them unchanged."""
-    if type(rows) is ColumnsBefore:
-        return pack_before(rows)
-    return pack_arrow(rows) if type(rows) is ColumnRows else rows
 
 
 def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: int = PART_BYTES) -> list[bytes]:
@@ -109,12 +89,7 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
     """
     flags = 0
     for change in commit.changes:
-        if change.before is not None:
-            flags |= FLAG_BEFORE
-            if type(change.before.upserts) is ColumnsBefore or type(change.deletes) is ColumnRows:
-                flags |= FLAG_ARROW_BEFORE
-        if type(change.upserts) is ColumnRows:
-            flags |= FLAG_ARROW
+        flags |= find_flags(change)
     schema: tuple[Any, ...] | None = None
     if commit.schema is not None:
         schema = (encode_delta(commit.schema.delta), list(commit.schema.statements))
@@ -154,7 +129,7 @@ def decode_body(flags: int, body: bytes) -> Commit:
                 raise CorruptRecordError("a compressed record has another length than it says")
             body = raw
         commit_time_us, packed_changes, tail = decode_changes(body)
-        changes = [_build_change(*packed) for packed in packed_changes]
+        changes = [build_change(*packed) for packed in packed_changes]
         counters, schema = msgpack.unpackb(tail, strict_map_key=False)
         change = None
         if schema is not None:
@@ -176,22 +151,6 @@ def is_large_record(payload: bytes) -> bool:
     if length >= 2 + RAW_LENGTH.size and payload[1] & (FLAG_ZSTD | FLAG_PARTIAL) == FLAG_ZSTD:
         (length,) = RAW_LENGTH.unpack_from(payload, 2)
     return length >= _LARGE_BODY_BYTES
-
-
-def _build_change(
-    table_id: int, upserts: Any, deletes: Any, before: tuple[Any, Any] | None, transactions: bytes | None
-) -> TableChange:
-    """Return the change for a result of `decode_changes`, in which bytes are an Arrow stream."""
-    rows_before = None
-    if before is not None:
-        old, deleted = before
-        rows_before = RowsBefore(
-            unpack_before(old) if type(old) is bytes else old,
-            unpack_arrow(deleted) if type(deleted) is bytes else deleted,
-        )
-    upserts = unpack_arrow(upserts) if type(upserts) is bytes else upserts
-    deletes = unpack_arrow(deletes) if type(deletes) is bytes else deletes
-    return TableChange(table_id, upserts, deletes, rows_before, transactions)
 
 
 class CommitAssembler:
