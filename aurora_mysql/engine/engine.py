@@ -120,7 +120,7 @@ class Engine(EngineState):
 
     def try_ingest(self, commits: Sequence[Commit], vdl: int) -> bool:
         """Ingest `commits` without blocking. Return False, changing nothing, if that would wait for the applier."""
-        if not self.apply_queue.has_capacity or any([commit.schema is not None for commit in commits]):
+        if not self.has_capacity or any([commit.schema is not None for commit in commits]):
             return False
         for commit in commits:
             if commit.lsn > self.visible_lsn:
@@ -158,8 +158,8 @@ class Engine(EngineState):
                 await self.apply_queue.wait(commit.lsn)
                 self._swap_catalog(commit)
                 self._make_visible(commit)
-        if not self.apply_queue.has_capacity:
-            await self.apply_queue.wait_for_capacity()
+        if not self.has_capacity:
+            await self.wait_for_capacity()
 
     # --- redo out (writer) -----------------------------------------------------------------------------------
 

@@ -180,7 +180,16 @@ class EngineState:
         """True if a small commit can go to the log without waiting."""
         if self._log is None or not self._log.accepts_without_waiting or self.write_guard is not None:
             return False
-        return self.apply_queue.has_capacity and not self.global_read_lock.is_requested
+        return self.has_capacity and not self.global_read_lock.is_requested
+
+    @property
+    def has_capacity(self) -> bool:
+        """True if both stores have room for another commit."""
+        return self.apply_queue.has_capacity and self.row_store.has_capacity
+
+    async def wait_for_capacity(self) -> None:
+        await self.row_store.wait_for_capacity()
+        await self.apply_queue.wait_for_capacity()
 
     def get_pressure(self) -> float:
         """Return the largest backlog of DuckDB, the row store and the readers, as a share of its limit."""
@@ -188,10 +197,10 @@ class EngineState:
         return max(self.apply_queue.pressure, self.row_store.file.pressure, of_readers)
 
     async def wait_to_commit(self) -> None:
-        """Wait for the throttle, and until the applier's queue has room."""
+        """Wait for the throttle, and until both stores have room."""
         if delay_s := self.throttle.get_delay_s(time.monotonic()):
             await asyncio.sleep(delay_s)
-        await self.apply_queue.wait_for_capacity()
+        await self.wait_for_capacity()
 
     def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
         self.write_guard = guard

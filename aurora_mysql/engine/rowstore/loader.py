@@ -72,15 +72,14 @@ class TableLoader:
 
     async def _load(self, stored: TableRows) -> None:
         table, policy = stored.keys.table, stored.policy
-        counted_lsn = await self._count_rows(stored)
+        await self._count_rows(stored)
         if not policy.is_small:
             stored.release_waiters()
             if not policy.should_load(time.monotonic()):
                 return
         async with self._workers.small_jobs if policy.is_small else self._workers.large_jobs:
-            while (store := self._file.store) is None or stored.bulk_lsn > counted_lsn:
+            while (store := self._file.store) is None:
                 await self._workers.run(self._file.create)
-                counted_lsn = await self._count_rows(stored)
             if policy.is_small:
                 store.hurry()  # statements wait for this load, which may wait for a save
             store.advance(*self._file.position)
@@ -90,8 +89,9 @@ class TableLoader:
             rows, horizon_lsn = 0, self._file.get_horizon_lsn()
             for lsn, change in stored.unapplied.list_changes():
                 rows += count_rows(change)
-                if not copy.is_dropped:
+                if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
+            await self._apply_queue.wait(stored.bulk_lsn)
             filler = native.begin_load()
             await self._workers.run_steps(self._encode(stored, store, native), filler.load)
             await self._workers.run(filler.finish)
@@ -99,12 +99,11 @@ class TableLoader:
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
 
-    async def _count_rows(self, stored: TableRows) -> int:
-        """Update the table's size once DuckDB has its last bulk change, and return the LSN of that change."""
+    async def _count_rows(self, stored: TableRows) -> None:
+        """Update the table's size once DuckDB has its last bulk change."""
         lsn, sql = stored.bulk_lsn, f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}"
         await self._apply_queue.wait(lsn)
         stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
-        return lsn
 
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:
         batches: list[pa.RecordBatch] = []
@@ -120,6 +119,7 @@ class TableLoader:
                     self._check_room(store, size_bytes * stored.policy.rows // rows)
                     yield native.encode_for_load(stored.layout.convert(batches))
                     batches, written_bytes = [], size_bytes
+                    stored.loaded_share = rows / max(rows, stored.policy.rows)
         if batches:
             self._check_room(store, size_bytes)
             yield native.encode_for_load(stored.layout.convert(batches))
@@ -141,7 +141,7 @@ class TableLoader:
         cursor, is_complete = self._column_store.borrow(), False
         try:
             # The copies of a batch don't count towards DuckDB's memory limit.
-            row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows else 0
+            row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows or stored.bulk_lsn else 0
             batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)
             ranges = [""]
             if stored.keys.is_integer and not stored.policy.is_small and batch_rows == _FETCH_ROWS:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
@@ -18,13 +19,13 @@ from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
-from aurora_mysql.engine.rowstore.load_policy import is_like_dump
+from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
-from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows
+from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estimate_growth
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
 from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
@@ -84,7 +85,10 @@ class RowStore:
         self._services: list[asyncio.Task[None]] = []
         #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
         self._installed_schema_lsn = 0
-        self._is_writer = False
+        #: The approximate number of rows of each table, by its storage name.
+        self._sizes: Counter[str] = Counter()
+        #: The copies for whose backlog further commits must wait.
+        self._overloaded: set[TableCopy] = set()
         self._unsaved_rows = 0
         #: The LSN of the newest bulk change of any table.
         self.bulk_lsn = 0
@@ -94,11 +98,29 @@ class RowStore:
     async def open(self) -> None:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
         self._start_service(self._evict_regularly())
-        if self._redo is None:
+        if self._redo is not None:
+            await self._open_saved(self._redo)
+        await self._measure_tables()
+        self.warming.update()
+
+    async def _measure_tables(self) -> None:
+        self._sizes = Counter(await self._workers.run(self._workers.column_store.table_rows))
+        for table in self._get_catalog().tables_by_id.values():
+            self._keep_if_large(table)
+
+    def _keep_if_large(self, table: TableDefinition) -> None:
+        if not must_stay(table, self._sizes[table.storage_name]):
             return
-        saved = await self._workers.run(open_saved_state, self.file, self._redo.volume_id)
+        # A draft shares the rows of the table that it will replace.
+        is_published = table.is_rebuild or self._get_catalog().tables.get((table.database, table.name)) is table
+        if is_published and (stored := self.table(table.id)) is not None and not stored.policy.is_permanent:
+            stored.policy.is_permanent = True
+            self.warming.watch(table.id)
+
+    async def _open_saved(self, redo: RedoSource) -> None:
+        saved = await self._workers.run(open_saved_state, self.file, redo.volume_id)
         if saved is not None and saved.tables:
-            catch_up = CatchUp(saved, self._redo, self.file.position, self.file, self._workers)
+            catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers)
             self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved.store))
             self.warming.pause(True)
         elif saved is not None:
@@ -150,7 +172,6 @@ class RowStore:
             self._catch_up[0].mark_current()
 
     def become_writer(self) -> None:
-        self._is_writer = True
         self.mark_current()
         self.warming.stop_following()
 
@@ -161,9 +182,28 @@ class RowStore:
         return [(copy.last_layout.table.id, copy.rows) for copy in (*self._list_used(), *rebuilds)]
 
     def _list_used(self) -> list[TableCopy]:
-        self._collect_hits()
-        loaded = [one for one in self._tables.values() if one.is_loaded and not one.policy.is_provisional(one.hits)]
-        return [one.copy for one in loaded if one.copy is not None]
+        return [one.copy for one in self._tables.values() if one.copy is not None and one.copy.is_complete]
+
+    def get_coverage(self, table: TableDefinition) -> Coverage:
+        stored = self._tables.get(table.id)
+        if stored is None or not stored.policy.is_permanent or stored.policy.has_failed or stored.duplicates:
+            return Coverage.NONE
+        return Coverage.SERVED if stored.is_loaded else Coverage.PENDING
+
+    def list_progress(self) -> list[tuple[TableDefinition, float]]:
+        """Return the tables whose loads are running or waiting, each with the share that is done."""
+        return [(one.keys.table, one.loaded_share) for one in list(self._tables.values()) if one.loading is not None]
+
+    @property
+    def has_capacity(self) -> bool:
+        """False while commits must wait, because the store is too far behind with a table that it must keep."""
+        if self._overloaded:
+            self._overloaded = {copy for copy in self._overloaded if not copy.is_idle}
+        return not self._overloaded and not (self.file.pressure >= 1 and self._has_large_memtables())
+
+    async def wait_for_capacity(self) -> None:
+        while not self.has_capacity:
+            await (next(iter(self._overloaded)).wait_until_idle() if self._overloaded else self.file.wait_for_flush())
 
     def _list_saveable(self) -> tuple[list[TableCopy], int] | None:
         if self._catch_up is not None or self.changes.schema_lsn < self._installed_schema_lsn:
@@ -186,6 +226,7 @@ class RowStore:
     async def _evict_regularly(self) -> None:
         while True:
             await asyncio.sleep(_EVICTION_INTERVAL_S)
+            self._workers.start(self._measure_tables())  # the changes give only estimates
             self._collect_hits()
             for table_id, stored in self._tables.items():
                 is_own = stored.is_loaded and table_id not in self.warming.followed
@@ -226,6 +267,26 @@ class RowStore:
                 self.warming.watch(stored.keys.table.id)
             if stored.waited is not None:
                 await asyncio.shield(stored.waited)
+            if stored.policy.is_permanent and stored.copy is not None and stored.is_loaded and not only_if_small:
+                await stored.copy.wait_until_idle()  # DuckDB would have to scan the table for each lookup
+        return stored.readable is not None
+
+    async def require(self, stored: TableRows) -> bool:
+        """Wait until a table is readable, however long its load takes. Return False if the store can't hold it."""
+        has_waited_for_load = False
+        while stored.readable is None and self._tables.get(stored.keys.table.id) is stored:
+            if self._catch_up is not None and stored.keys.table.storage_name in self._catch_up[0].storage_names:
+                await asyncio.wait((self._catch_up[1],))
+            elif stored.copy is not None and stored.is_loaded and not stored.copy.is_idle:
+                await stored.copy.wait_until_idle()
+            else:
+                stored.policy.want()
+                self.loader.request(stored)
+                if stored.loading is None or has_waited_for_load:
+                    break
+                self.warming.watch(stored.keys.table.id)
+                await asyncio.wait((stored.loading,))
+                has_waited_for_load = True
         return stored.readable is not None
 
     async def _wait_for_catch_up(self, task: asyncio.Task[None]) -> None:
@@ -240,9 +301,8 @@ class RowStore:
 
     def prepare_successor(self, table: TableDefinition, successor: TableDefinition) -> Callable[[], bool]:
         """Load `successor` if `table` is in use. Return a function that says whether nothing is left to wait for."""
-        self._collect_hits()
         old, new = self.table(table.id), self.table(successor.id)
-        if old is None or new is None or old.copy is None or old.policy.is_provisional(old.hits):
+        if old is None or new is None or old.copy is None:
             return lambda: True
         new.policy.want()
         self.loader.request(new)
@@ -283,6 +343,12 @@ class RowStore:
             if successor is not None and (stored := self.table(successor.id)) and stored.copy is None:
                 stored.policy.misses += old.policy.misses
                 self.warming.watch(successor.id)
+        assert commit.schema is not None
+        for table in commit.schema.delta.defined_tables:
+            self._keep_if_large(table)
+        # DuckDB may have copied a large table's rows by a statement, which no change shows.
+        if any([old.policy.is_permanent for old in old_tables]):
+            self._workers.start(self._measure_tables())
         if self._catch_up is not None:
             self._catch_up[0].wake()
 
@@ -303,55 +369,64 @@ class RowStore:
             for change in commit.changes:
                 stored = self.table(change.table_id)
                 if stored is None:
+                    self._count_initial_rows(commit, change)
                     continue
                 count = count_rows(change)
                 self.changes.record_rows(change.table_id, lsn, count)
                 rows += count
                 table = stored.keys.table
+                self._sizes[table.storage_name] += estimate_growth(change)
+                if not stored.policy.is_permanent:
+                    self._keep_if_large(table)
                 if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
                     stored.unload()  # the rows may already have the new definition
                 if rows > BULK_ROWS or is_columnar(change):
-                    self._record_bulk_change(stored, commit, change)
+                    self._record_bulk_change(stored, commit)
                 else:
                     stored.unapplied.add(lsn, change)
                 if (copy := stored.copy) is not None:
                     copy.add_change(lsn, change, horizon_lsn, rows)
                     if not copy.is_idle:
                         stored.refresh()
+                        if copy.is_overloaded:
+                            self._overloaded.add(copy)
                     is_changed = True
             self._unsaved_rows += rows
         if is_changed and not self.file.schedule_flush():
             self._shed_load()
 
-    def _record_bulk_change(self, stored: TableRows, commit: Commit, change: TableChange) -> None:
+    def _count_initial_rows(self, commit: Commit, change: TableChange) -> None:
+        """Note the size of a table that is created together with its rows."""
+        for table in commit.schema.delta.defined_tables if commit.schema else ():
+            if table.id == change.table_id:
+                self._sizes[table.storage_name] += estimate_growth(change)
+
+    def _record_bulk_change(self, stored: TableRows, commit: Commit) -> None:
         stored.bulk_lsn = commit.lsn
         if stored.keys.table.is_rebuild:
             return  # No read view needs these rows, and ALTER TABLE decides about the load.
         self.bulk_lsn = commit.lsn
         if stored.duplicates:
             stored.duplicates, stored.duplicates_searched = {}, False
-        if self._is_writer and is_like_dump(stored.keys.table, commit):
-            stored.policy.record_dump(count_rows(change), time.monotonic())
-            if stored.policy.is_being_filled:
-                self.loader.request(stored)
-            return
-        self._collect_hits()
-        stored.policy.record_bulk_change(count_rows(change), stored.hits, time.monotonic())
-        is_own = stored.keys.table.id not in self.warming.followed
-        if is_own and stored.copy is not None and stored.policy.should_unload(stored.copy.rows):
-            stored.unload()
 
     def applied(self, commits: Sequence[Commit]) -> None:
         """Record that DuckDB has applied `commits`."""
         for table_id in {change.table_id for commit in commits for change in commit.changes} & self._tables.keys():
             self._tables[table_id].unapplied.discard_up_to(commits[-1].lsn)
 
+    def _measure_memtables(self) -> dict[TableRows, int]:
+        """Leave out the tables that were just unloaded, because the next flush frees their memtables."""
+        return {stored: stored.copy.native.memtable_bytes for stored in self._tables.values() if stored.copy}
+
+    def _has_large_memtables(self) -> bool:
+        return sum(self._measure_memtables().values()) >= self.file.overload_bytes
+
     def _shed_load(self) -> None:
-        """Bound the memtables by unloading the table with the largest one."""
-        sizes = {stored: stored.copy.native.memtable_bytes for stored in self._tables.values() if stored.copy}
-        # The memtables of tables that were just unloaded don't count: the next flush frees them.
-        if sum(sizes.values()) >= self.file.overload_bytes:
-            max(sizes, key=sizes.__getitem__).suspend("its changes arrive faster than they can be written")
+        """Unload the table with the largest memtable. If that table must stay, commits wait for the flush instead."""
+        if self._has_large_memtables():
+            sizes = self._measure_memtables()
+            if not (largest := max(sizes, key=sizes.__getitem__)).policy.is_permanent:
+                largest.suspend("its changes arrive faster than they can be written")
 
     def _replace_store(self, store: Store, error: Exception, *, may_be_full: bool = True) -> None:
         """Start again with an empty store. If the file `may_be_full`, the largest table stays out for a while."""

@@ -90,6 +90,10 @@ class StoreFile:
         """The memtables' share of the size at which a table is unloaded, while a flush is running."""
         return 0.0 if self._flushing is None or self.store is None else self.store.memtable_bytes / self.overload_bytes
 
+    async def wait_for_flush(self) -> None:
+        if self._flushing is not None:
+            await asyncio.wait((self._flushing,))
+
     @property
     def is_durable(self) -> bool:
         return self._path is not None and not self._is_in_memory

@@ -28,7 +28,8 @@ log = logging.getLogger(__name__)
 
 #: The event loop applies a commit of up to this many rows itself. A worker thread applies larger ones, in such parts.
 MAX_INLINE_ROWS = 2000
-_MAX_BACKLOG_ROWS = 1_000_000
+#: Further commits wait once this many rows of several commits have queued up.
+_MAX_BACKLOG_ROWS = 100_000
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
 STORE_ERRORS = (StoreError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
 
@@ -39,6 +40,12 @@ class ReloadError(Exception):
 
 def count_rows(change: TableChange) -> int:
     return len(change.upserts) + len(change.deletes)
+
+
+def estimate_growth(change: TableChange) -> int:
+    """Return about how many rows a change adds to its table."""
+    inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
+    return inserted - len(change.deletes)
 
 
 class TableCopy:
@@ -77,8 +84,7 @@ class TableCopy:
 
     def add_change(self, lsn: int, change: TableChange, horizon_lsn: int, commit_rows: int) -> None:
         """Apply a change, or queue it if the `commit_rows` up to here take too long."""
-        inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
-        self.rows += inserted - len(change.deletes)
+        self.rows += estimate_growth(change)
         if self._applying is None and commit_rows <= MAX_INLINE_ROWS and not self.layout.has_much_text(change.upserts):
             try:
                 _apply_change(self.native, self.layout, lsn, change, horizon_lsn)
@@ -86,10 +92,11 @@ class TableCopy:
                 self._fail(error)
             return
         self._backlog_rows += count_rows(change)
-        if self._backlog_rows > _MAX_BACKLOG_ROWS:
-            self._fail(ReloadError("a load is faster than applying its changes"))
-        else:
-            self._queue(lsn, change)
+        self._queue(lsn, change)
+
+    @property
+    def is_overloaded(self) -> bool:
+        return self._backlog_rows > _MAX_BACKLOG_ROWS and not self.is_idle and self.waiting_lsn != self._backlog[-1][0]
 
     def add_redefinition(self, lsn: int, redefinition: Redefinition) -> None:
         self.last_layout = redefinition.layout

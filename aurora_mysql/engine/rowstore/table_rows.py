@@ -20,7 +20,7 @@ from aurora_mysql.redo.record import Row
 
 log = logging.getLogger(__name__)
 
-#: Statements stop waiting for a table after this time, and DuckDB serves them.
+#: Statements stop waiting for a table after this time, and DuckDB serves them, if it has the table's indexes.
 MAX_WAIT_S = 1.0
 
 #: Ranges of an index. Both bounds are inclusive, and may be prefixes of a key.
@@ -53,6 +53,8 @@ class TableRows:
         self.waited: asyncio.Future[None] | None = None
         self._wait_timer: asyncio.TimerHandle | None = None
         self._is_behind = False
+        #: The share of the running load that is done.
+        self.loaded_share = 0.0
         #: The keys for which DuckDB has several rows (see duplicate_rows.py). Such a table can't be loaded.
         self.duplicates: dict[Key, list[Row]] = {}
         self.duplicates_searched = False
@@ -123,6 +125,7 @@ class TableRows:
         if self.loading is not None:
             self.loading.cancel()
             self.loading = None
+        self.loaded_share = 0.0
         self.refresh()
         return copy
 

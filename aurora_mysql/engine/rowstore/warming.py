@@ -78,8 +78,7 @@ class Warming:
                 continue
             if is_followed and not stored.is_loaded:
                 stored.policy.want()
-            if stored.policy.is_quiet(now_s):
-                self._loader.request(stored)
+            self._loader.request(stored)
             missing_rows += max(self.followed.get(table_id, (stored.copy or stored.policy).rows), 1)
             is_warm = is_warm and (bool(stored.duplicates) or stored.policy.is_suspended(now_s))
         self.is_warm, self.percent = is_warm, 100.0

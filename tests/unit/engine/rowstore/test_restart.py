@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.rowstore import catch_up, load_policy, row_store, table_copy
+from aurora_mysql.engine.rowstore import catch_up, row_store, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import QuorumLostError
@@ -221,7 +221,6 @@ def test_a_file_from_another_history_is_discarded(later_commits, is_applied, tmp
 
 def test_tables_that_are_far_behind_or_were_copied_are_loaded_again(tmp_path, monkeypatch):
     monkeypatch.setattr(catch_up, "_MIN_RELOAD_ROWS", 0)
-    monkeypatch.setattr(load_policy, "_QUIET_S", 0)
 
     async def work(instance):
         await fill(instance)

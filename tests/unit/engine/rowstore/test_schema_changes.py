@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from aurora_mysql.engine.rowstore import load_policy, row_store, table_copy
+from aurora_mysql.engine.rowstore.load_policy import Coverage
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from tests.support.engine_world import until
 from tests.support.restartable import with_restartable
@@ -100,49 +101,32 @@ def test_a_table_in_use_returns_after_a_change_that_its_rows_do_not_survive(stat
     with_restartable(tmp_path, work)
 
 
-@pytest.mark.parametrize("lookups", [0, 300])
-def test_a_table_returns_after_bulk_writes_only_if_it_was_searched(lookups, tmp_path, monkeypatch):
-    monkeypatch.setattr(load_policy, "_QUIET_S", 100)
-
+def test_bulk_writes_keep_a_table_in_the_store(tmp_path):
     async def work(instance):
-        await instance.run("CREATE TABLE n (n INT)", "INSERT INTO n VALUES " + ", ".join(f"({n})" for n in range(200)))
-        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)")
+        await instance.run("CREATE TABLE n (n INT)", "INSERT INTO n VALUES " + ", ".join(f"({n})" for n in range(120)))
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k))")
         await instance.load()
-        stored, warming = instance.get_stored(), instance.engine.row_store.warming
-        for key in range(lookups):
-            stored.get((key,), NEWEST)
-        await instance.run("INSERT INTO t SELECT a.n * 200 + b.n FROM n a, n b")
-        assert stored.copy is None
-        warming.update()
-        assert (warming.is_warm, warming.percent == 100) == (not lookups, not lookups)
-        monkeypatch.setattr(load_policy, "_QUIET_S", 0)
-        await instance.run("SELECT SUM(id) FROM t")
-        await until(lambda: warming.is_warm)
-        await instance.settle()
-        assert stored.is_loaded == bool(lookups)
+        await instance.run("INSERT INTO t SELECT a.n * 200 + b.n, b.n FROM n a, n b", "UPDATE t SET k = k + 1")
+        await instance.assert_stored()
+        assert instance.loads.count("t") == 1
 
     with_restartable(tmp_path, work)
 
 
-@pytest.mark.parametrize(("keys", "is_kept"), [("", False), (", KEY (k)", True)])
-def test_a_dump_fills_the_store_only_for_a_while_unless_the_table_is_searched(keys, is_kept, tmp_path, monkeypatch):
-    monkeypatch.setattr(row_store, "_EVICTION_INTERVAL_S", 0.01)
+@pytest.mark.parametrize(("keys", "coverage"), [("", Coverage.NONE), (", KEY (k)", Coverage.SERVED)])
+def test_a_large_table_with_an_index_is_in_the_store_without_any_search(keys, coverage, tmp_path, monkeypatch):
+    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
+    monkeypatch.setattr(load_policy, "_MAX_UNUSED_S", 0)
 
     async def work(instance):
-        store = instance.engine.row_store
-        for name in "tu":
-            await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY, k INT{keys})")
-            for first in range(0, 24_000, 4000):
-                await instance.run(f"INSERT INTO {name} VALUES " + ", ".join(f"({first + n}, 1)" for n in range(4000)))
-        await instance.settle()
-        searched, scanned = map(instance.get_stored, "tu")
-        assert searched.is_loaded == scanned.is_loaded == is_kept and store.list_loaded() == []
-        if is_kept:
-            assert all(searched.get((key,), NEWEST) for key in range(0, 24_000, 100))
-            monkeypatch.setattr(load_policy, "_MAX_PROVISIONAL_S", 0)
-            await until(lambda: not scanned.is_loaded)
-            store.warming.update()
-            assert store.warming.is_warm and list(dict(store.list_loaded())) == [searched.keys.table.id]
+        await instance.run(f"CREATE TABLE t (k INT{keys})", "INSERT INTO t VALUES " + ", ".join(["(1)"] * 100))
+        await instance.restart()
+        store, stored = instance.engine.row_store, instance.get_stored()
+        await until(lambda: store.get_coverage(stored.keys.table) is coverage)
+        assert stored.is_loaded == bool(keys)
+        assert [stored.policy.check_unused(0, now_s) for now_s in (1, 2)] == [False, not keys]
+        stored.suspend("a test")
+        assert store.get_coverage(stored.keys.table) is Coverage.NONE and not await store.require(stored)
 
     with_restartable(tmp_path, work)
 
