@@ -8,6 +8,7 @@ import socket
 import time
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Any, Protocol
 
 from aurora_mysql.engine.engine import Engine
@@ -135,7 +136,7 @@ class Receiver:
             StorageError: if a record can't be read (too few copies, or damage).
         """
         await self._wait_for_ingestion()
-        assembler = CommitAssembler()
+        assembler = CommitAssembler(self._engine.directory)
         next_lsn = self._engine.visible_lsn + 1
         while next_lsn <= to_lsn:
             commits, last_lsn = await asyncio.to_thread(self._read, assembler, next_lsn, to_lsn)
@@ -164,8 +165,9 @@ class Receiver:
             commit = assembler.feed(record)
             if commit is not None:
                 commits.append(commit)
-                if len(commits) >= _BATCH_COMMITS or size >= _BATCH_BYTES:
-                    break
+                size += commit.size_bytes
+            if len(commits) >= _BATCH_COMMITS or size >= _BATCH_BYTES:
+                break
         return commits, last_lsn
 
     async def _ingest(self, commits: Sequence[Commit], vdl: int) -> None:
@@ -194,6 +196,7 @@ class Receiver:
             try:
                 await self._wait_for_ingestion()
                 await self._stream(port, epoch)
+                wait_s = _FIRST_WAIT_S  # the writer is reachable, and more redo may be waiting
             except (OSError, asyncio.IncompleteReadError, TimeoutError) as error:
                 self._log_once(logging.INFO, f"the redo stream ended: {type(error).__name__}")
             except RedoUnavailableError as error:
@@ -250,7 +253,7 @@ class Receiver:
                 return
             self.connected, self._last_logged = True, ""
             self.sync.connect(lambda: transport.write(_SYNC_FRAME), time.monotonic() - sent_s)
-            redo = StreamedRedo(next_lsn)
+            redo = StreamedRedo(next_lsn, engine.directory)
 
             def handle_frame(kind: int, body: Any) -> Coroutine[Any, Any, None] | None:
                 if kind == REDO:
@@ -317,9 +320,9 @@ class Receiver:
 class StreamedRedo:
     """Assembles commits from one connection's records, which must be consecutive from `next_lsn`."""
 
-    def __init__(self, next_lsn: int) -> None:
+    def __init__(self, next_lsn: int, directory: Path) -> None:
         self._next_lsn = next_lsn
-        self._assembler = CommitAssembler()
+        self._assembler = CommitAssembler(directory)
 
     def should_use_thread(self, records: Sequence[Sequence[Any]]) -> bool:
         """Return True if :meth:`assemble` should run in a worker thread."""

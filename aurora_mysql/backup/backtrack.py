@@ -14,6 +14,7 @@ import shutil
 import time
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -23,7 +24,6 @@ from aurora_mysql.backup.materialise import RestoredFile
 from aurora_mysql.backup.redo_diff import (
     SCRATCH_DATABASE,
     RedoDiff,
-    TableDiff,
     TablePlan,
     catalog_change,
     keep_login,
@@ -34,10 +34,10 @@ from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_tab
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, CatalogDelta, Table
 from aurora_mysql.engine.auto_increment import find_next_value
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.keys import Key
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
+from aurora_mysql.redo.spilled_changes import spill_changes
 from aurora_mysql.util import subprocesses
 
 if TYPE_CHECKING:
@@ -139,7 +139,7 @@ class Backtrack:
             await asyncio.to_thread(target.locate)
             state.to, state.lsn = format_instant(target.time_us), target.lsn
             log.info("backtrack to LSN %d of %s", target.lsn, state.to)
-            diff = RedoDiff(engine.catalog)
+            diff = RedoDiff(engine.catalog, engine.directory)
             self._collected_lsn = target.lsn
             for _ in range(_MAX_ATTEMPTS):
                 await self._collect_changes(diff)
@@ -168,7 +168,7 @@ class Backtrack:
             self._collected_lsn = to_lsn
 
     def _read(self, diff: RedoDiff, from_lsn: int, to_lsn: int) -> None:
-        assembler = CommitAssembler()
+        assembler = CommitAssembler(self._engine.directory)
         next_lsn = from_lsn
         for record in self._history.read_redo(self._read_redo, from_lsn, to_lsn):
             if record.lsn != next_lsn:
@@ -230,9 +230,9 @@ class Backtrack:
             file = await self._open_target_file(target)
             for table_id in plan.kept:
                 table = diff.tables.get(table_id)
-                if table is not None and (unknown := table.unknown_keys()):
+                if table is not None and table.has_unknown_rows:
                     definition = catalog.tables_by_id[table_id]
-                    await asyncio.to_thread(_load_old_rows, table, file, definition, unknown)
+                    await asyncio.to_thread(table.load_old_rows, partial(file.look_up, definition))
         for definition in plan.missing:
             if definition.id not in self._filled:
                 await self._fill_table(definition, await self._open_target_file(target))
@@ -308,7 +308,7 @@ class Backtrack:
         plan = plan_tables(catalog, present)
         self._check_filled(plan, diff)
         state.phase = "logging the difference"
-        changes = await asyncio.to_thread(_undo_changes, diff, plan)
+        changes = await asyncio.to_thread(_undo_changes, diff, plan, engine.directory)
         if self._kept_user:
             catalog = keep_login(catalog, present, self._kept_user)
         delta = catalog_change(catalog, present, self._filled)
@@ -338,10 +338,6 @@ class Backtrack:
             raise _RetryBacktrack
 
 
-def _load_old_rows(table: TableDiff, file: RestoredFile, definition: Table, unknown: list[Key]) -> None:
-    table.set_old_rows(file.look_up(definition, unknown))
-
-
-def _undo_changes(diff: RedoDiff, plan: TablePlan) -> list[TableChange]:
-    changes = (diff.tables[table_id].undo_change() for table_id in plan.kept if table_id in diff.tables)
-    return [change for change in changes if change is not None]
+def _undo_changes(diff: RedoDiff, plan: TablePlan, directory: Path) -> list[TableChange]:
+    tables = (diff.tables[table_id] for table_id in plan.kept if table_id in diff.tables)
+    return spill_changes((change for table in tables for change in table.list_undo_changes()), directory)

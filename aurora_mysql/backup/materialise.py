@@ -24,6 +24,7 @@ from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.auto_increment import AutoIncrement
 from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.apply_queue import count_commit_rows
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore, open_read_only
 from aurora_mysql.engine.keys import Key
@@ -60,7 +61,7 @@ def materialise(
         # The file is new, so only the row can be at fault if one is rejected.
         applier = Applier(column_store, failed_before=range(sys.maxsize))
         counters = AutoIncrement(column_store.meta("counters"))
-        for batch in _batches(_commits(state)):
+        for batch in _batches(_commits(state, store_file.parent)):
             for commit in batch:
                 counters.record_commit(commit)
             applier.apply(batch, counters.encode_if_changed())
@@ -69,8 +70,8 @@ def materialise(
         column_store.close()
 
 
-def _commits(state: RestorePoint) -> Iterator[Commit]:
-    assembler = CommitAssembler()
+def _commits(state: RestorePoint, directory: Path) -> Iterator[Commit]:
+    assembler = CommitAssembler(directory)
     for record in state.records():
         commit = assembler.feed(record)
         if commit is not None:
@@ -82,7 +83,7 @@ def _batches(commits: Iterator[Commit]) -> Iterator[list[Commit]]:
     rows = 0
     for commit in commits:
         batch.append(commit)
-        rows += sum(len(change.upserts) + len(change.deletes) for change in commit.changes)
+        rows += count_commit_rows(commit)
         if len(batch) >= _BATCH_COMMITS or rows >= _BATCH_ROWS:
             yield batch
             batch, rows = [], 0

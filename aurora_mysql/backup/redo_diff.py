@@ -1,4 +1,4 @@
-"""Computes the difference between an earlier state and the current one from the redo in between, without I/O.
+"""Computes the difference between an earlier state and the current one from the redo in between.
 
 Commits carry before-images, so a key's first change after the target time has its old image, and its last change the
 current one. The cost of a backtrack therefore depends on the changes, not on the size of the database.
@@ -6,16 +6,19 @@ current one. The cost of a backtrack therefore depends on the changes, not on th
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
-from itertools import repeat
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any
 
 from aurora_mysql.backup.counter_history import CounterHistory
+from aurora_mysql.backup.table_diff import TableDiff
 from aurora_mysql.catalog.duckdb_schema import duckdb_type
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, DELTA_KINDS, INTERNAL_DATABASE, Catalog, CatalogDelta, Table
-from aurora_mysql.engine.keys import Key, TableKeys
-from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange, diff_rows, is_same_row
+from aurora_mysql.encryption.spill_file import SpillFile
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.spilled_changes import load_change
 from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED
 
 #: Holds tables while a backtrack restores them. Clients can't use this name in USE or GRANT.
@@ -24,49 +27,8 @@ SCRATCH_DATABASE = "#backtrack"
 #: the binary log and the position in a replication source.
 _NOT_RESTORED = (SCRATCH_DATABASE, INTERNAL_DATABASE)
 
-_UNKNOWN: Any = object()
-
-
-@dataclass(slots=True)
-class TableDiff:
-    """The changed keys of one table, with their old and current row images (None if there is no row)."""
-
-    keys: TableKeys
-    past: dict[Key, Row | None] = field(default_factory=dict)
-    present: dict[Key, Row | None] = field(default_factory=dict)
-
-    def unknown_keys(self) -> list[Key]:
-        """Return the keys whose old image is not in the redo."""
-        return [key for key, row in self.past.items() if row is _UNKNOWN]
-
-    def set_old_rows(self, rows: Iterator[Row]) -> None:
-        """Set the old images of the unknown keys from `rows`. Keys without a row did not exist."""
-        missing = set(self.unknown_keys())
-        for row in rows:
-            key = self.keys.row_key(row)
-            self.past[key] = row
-            missing.discard(key)
-        for key in missing:
-            self.past[key] = None
-
-    def undo_change(self) -> TableChange | None:
-        """Return the change that restores the old rows, or None if nothing differs."""
-        upserts: list[Row] = []
-        deletes: list[tuple[Any, ...]] = []
-        changed: list[tuple[Any, ...] | None] = []
-        deleted: list[Row | None] = []
-        for key, past in self.past.items():
-            present = self.present[key]
-            if past is None:
-                if present is not None:
-                    deletes.append(self.keys.key_values(present))
-                    deleted.append(present)
-            elif present is None or not is_same_row(present, past):
-                upserts.append(past)
-                changed.append(None if present is None else diff_rows(present, past))
-        if not upserts and not deletes:
-            return None
-        return TableChange(self.keys.table.id, upserts, deletes, RowsBefore(changed, deleted))
+#: Beyond this, the changed rows of the largest table go to a temporary file.
+MEMORY_BYTES = 48 << 20
 
 
 class RedoDiff:
@@ -76,7 +38,8 @@ class RedoDiff:
     exists and is restored in full.
     """
 
-    def __init__(self, catalog: Catalog) -> None:
+    def __init__(self, catalog: Catalog, directory: Path | None = None) -> None:
+        self._file, self._memory_bytes = SpillFile(directory), 0
         self._present = catalog.tables_by_id
         self.tables: dict[int, TableDiff] = {}
         self.counters = CounterHistory()
@@ -106,20 +69,16 @@ class RedoDiff:
     def _feed_rows(self, definition: Table, change: TableChange) -> None:
         table = self.tables.get(change.table_id)
         if table is None:
-            table = self.tables[change.table_id] = TableDiff(TableKeys(definition))
-        past, present, keys, before = table.past, table.present, table.keys, change.before
-        for values, old in zip(change.deletes, repeat(_UNKNOWN) if before is None else before.deletes, strict=False):
-            key = keys.values_key(values)
-            past.setdefault(key, old)
-            present[key] = None
-        old_rows = repeat(_UNKNOWN) if before is None else before.old_rows(change.upserts)
-        for row, old in zip(change.upserts, old_rows, strict=False):
-            key = keys.row_key(row)
-            past.setdefault(key, old)
-            present[key] = row
+            table = self.tables[change.table_id] = TableDiff(TableKeys(definition), self._file)
+        self._memory_bytes -= table.memory_bytes
+        table.feed(load_change(change))
+        self._memory_bytes += table.memory_bytes
+        if self._memory_bytes > MEMORY_BYTES:
+            max(self.tables.values(), key=lambda one: one.memory_bytes).spill()
+            self._memory_bytes = sum(one.memory_bytes for one in self.tables.values())
 
     def has_unknown_rows(self, plan: TablePlan) -> bool:
-        return any(self.tables[table_id].unknown_keys() for table_id in plan.kept if table_id in self.tables)
+        return any(self.tables[table_id].has_unknown_rows for table_id in plan.kept if table_id in self.tables)
 
     def past_catalog(self, present: Catalog) -> Catalog:
         """Return the catalog at the target time. The result is invalid if `schema_unknown` is set."""

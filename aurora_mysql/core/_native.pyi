@@ -157,6 +157,14 @@ class RowTransactions:
     def __len__(self) -> int: ...
 
 @final
+class PartEncoder:
+    """Encodes one transaction in parts. The released keys of all parts must be recorded first."""
+
+    def record_released_keys(self, part: RowTransactions) -> None: ...
+    def encode(self, part: RowTransactions) -> list[_Event]:
+        """Return alternating table maps and rows events, or only an incident."""
+
+@final
 class EventWriter:
     """Continues a binary log. `end` and `file` have the offset and the GTID of its end and of its file's start."""
 
@@ -178,6 +186,8 @@ class EventWriter:
         self, events: Sequence[_Event], time_us: int, server_id: int, commit_time_us: int, is_ddl: bool
     ) -> None:
         """Add a GTID event, and then `events`."""
+    def add_gtid(self, count: int, body_bytes: int, time_us: int, server_id: int) -> None:
+        """Begin a transaction of `count` more events, whose bodies have `body_bytes` in all."""
     def add_rows(self, rows: RowTransactions, time_us: int, server_id: int) -> None: ...
     def take_chunks(self, takes_last: bool) -> list[tuple[int, int, bytes]]:
         """Remove the chunks, and return their offsets, first GTIDs and events. The last one may not be full."""

@@ -2,10 +2,9 @@
 
 The format is ``0xA1 | key segment (16) | ciphertext | tag (16)``. A key segment is the run of records that one writer
 encrypts with one data key; a new one starts with each epoch and after 10 GiB. Its id is random, so no two writers share
-a data key, even if they claim the same epoch. The nonce is 4 bytes of the id plus the LSN, which a writer encrypts only
-once. The cluster, key segment, epoch, LSN and end-of-commit flag are authenticated, so a record decrypts only at its
-own position. Batch headers and checksums stay unencrypted, so copies can be compared, checked and refilled without a
-key.
+a data key, even if they claim the same epoch. The nonce is 4 bytes of the id plus the LSN, for which a writer has only
+one payload. The cluster, key segment, epoch, LSN and end-of-commit flag are authenticated, so a record decrypts only at
+its own position. Batch headers and checksums stay unencrypted, so copies can be checked and refilled without a key.
 """
 
 from __future__ import annotations

@@ -7,20 +7,23 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from pathlib import Path
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
-from aurora_mysql.engine.commit_log import InFlight
+from aurora_mysql.engine.commit_log import InFlight, is_large
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.codec import CommitAssembler
-from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.record import Row, RowsBefore, TableChange
+from aurora_mysql.redo.spilled_changes import load_change
+from aurora_mysql.storage.copies.spilled_records import measure_records
 from aurora_mysql.storage.quorum.layout import Record
 from aurora_mysql.util.gil import yield_gil
 
-#: This much redo is decoded at a time, or else one commit.
+#: This much redo is decoded at a time, or else one change of a large commit.
 _TAKE_BYTES = 2 << 20
 _COMMITS_PER_YIELD = 16
 
@@ -32,13 +35,21 @@ class NetRows(NamedTuple):
     new_rows: list[Row]
 
 
+class _Logged(NamedTuple):
+    lsn: int
+    parts: Sequence[bytes]
+    decoded_bytes: int
+    is_large: bool
+
+
 class ChangeLog:
     """Belongs to the event loop. Beyond `max_bytes` it drops everything, and sets `has_overflowed`."""
 
-    def __init__(self, table: Table, max_bytes: int) -> None:
-        self._keys, self._max_bytes = TableKeys(table), max_bytes
-        #: The LSN and the records of each commit.
-        self._commits: deque[tuple[int, list[bytes]]] = deque()
+    def __init__(self, table: Table, max_bytes: int, directory: Path) -> None:
+        self._keys, self._max_bytes, self._directory = TableKeys(table), max_bytes, directory
+        self._commits: deque[_Logged] = deque()
+        #: The remaining parts of the large commit that was taken last.
+        self._parts: Iterator[NetRows] | None = None
         self._size_bytes = 0
         self.has_overflowed = False
 
@@ -50,46 +61,53 @@ class ChangeLog:
         table_id = self._keys.table.id
         if self.has_overflowed or not any([change.table_id == table_id for change in item.commit.changes]):
             return
-        self._commits.append((item.commit.lsn, item.parts))
-        self._size_bytes += sum(map(len, item.parts))
+        self._commits.append(_Logged(item.commit.lsn, item.parts, item.commit.size_bytes, is_large(item.commit)))
+        self._size_bytes += measure_records(item.parts)
         if self._size_bytes > self._max_bytes:
             self.has_overflowed = True
             self._commits.clear()
 
     def discard_up_to(self, lsn: int) -> None:
-        while self._commits and self._commits[0][0] <= lsn:
-            self._size_bytes -= sum(map(len, self._commits.popleft()[1]))
+        while self._commits and self._commits[0].lsn <= lsn:
+            self._size_bytes -= measure_records(self._commits.popleft().parts)
 
     async def take(self, max_lsn: int) -> NetRows | None:
         """Remove some of the oldest commits up to `max_lsn` and return their effect, or None if there are none.
 
+        A large commit takes several calls, which return all of its old rows before any new one.
+
         Raises:
             MySQLError: 1114 if a commit has omitted its old rows because the volume is full.
         """
-        taken, left_bytes = [], self._size_bytes - _TAKE_BYTES
-        while self._commits and self._commits[0][0] <= max_lsn and self._size_bytes > left_bytes:
-            taken.append(self._commits.popleft())
-            self._size_bytes -= sum(map(len, taken[-1][1]))
+        if self._parts is not None and (part := await asyncio.to_thread(next, self._parts, None)) is not None:
+            return part
+        commits, taken, left_bytes, self._parts = self._commits, list[_Logged](), _TAKE_BYTES, None
+        while commits and commits[0].lsn <= max_lsn and left_bytes > 0 and not (taken and commits[0].is_large):
+            taken.append(logged := commits.popleft())
+            self._size_bytes -= measure_records(logged.parts)
+            left_bytes -= logged.decoded_bytes
+            if logged.is_large:
+                self._parts = _split_commit(await asyncio.to_thread(lambda: list(self._decode(taken))))
+                return await self.take(max_lsn)
         return await asyncio.to_thread(self._merge, taken) if taken else None
 
-    def _merge(self, commits: Sequence[tuple[int, list[bytes]]]) -> NetRows:
+    def _merge(self, commits: Iterable[_Logged]) -> NetRows:
         keys = self._keys
         first: dict[Key, Row | None] = {}
         last: dict[Key, Row | None] = {}
-        for change in self._decode(commits):
-            if change.before is None:
-                raise mysql_error(1114, "volume")
-            for values, old in zip(change.deletes, change.before.deletes, strict=True):
+        for change in map(load_change, self._decode(commits)):
+            before = _get_before(change)
+            for values, old in zip(change.deletes, before.deletes, strict=True):
                 first.setdefault(key := keys.values_key(values), old)
                 last[key] = None
-            for row, old in zip(change.upserts, change.before.old_rows(change.upserts), strict=True):
+            for row, old in zip(change.upserts, before.old_rows(change.upserts), strict=True):
                 first.setdefault(key := keys.row_key(row), old)
                 last[key] = row
         return NetRows(list(filter(None, first.values())), list(filter(None, last.values())))
 
-    def _decode(self, commits: Sequence[tuple[int, list[bytes]]]) -> Iterator[TableChange]:
-        assembler = CommitAssembler()
-        for number, (last_lsn, parts) in enumerate(commits, 1):
+    def _decode(self, commits: Iterable[_Logged]) -> Iterator[TableChange]:
+        assembler = CommitAssembler(self._directory)
+        for number, (last_lsn, parts, _, _) in enumerate(commits, 1):
             for lsn, part in enumerate(parts, last_lsn - len(parts) + 1):
                 if (commit := assembler.feed(Record(lsn, 0, lsn == last_lsn, part))) is not None:
                     yield from (change for change in commit.changes if change.table_id == self._keys.table.id)
@@ -97,16 +115,31 @@ class ChangeLog:
                 yield_gil()
 
 
+def _split_commit(changes: Sequence[TableChange]) -> Iterator[NetRows]:
+    for change in map(load_change, changes):
+        before = _get_before(change)
+        yield NetRows(list(filter(None, (*before.deletes, *before.old_rows(change.upserts[:])))), [])
+    for change in map(load_change, changes):
+        yield NetRows([], list(change.upserts[:]))  # `Rows` keep their tuples, but this copy is dropped
+
+
+def _get_before(change: TableChange) -> RowsBefore:
+    if change.before is None:
+        raise mysql_error(1114, "volume")
+    return change.before
+
+
 class ChangeLogs:
     """The logs of the ALTER TABLE statements that are running."""
 
-    def __init__(self) -> None:
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
         self._logs: list[ChangeLog] = []
 
     @contextmanager
     def follow(self, table: Table, max_bytes: int) -> Iterator[ChangeLog]:
         """Yield a log of the table's commits that become visible from now on."""
-        self._logs.append(log := ChangeLog(table, max_bytes))
+        self._logs.append(log := ChangeLog(table, max_bytes, self._directory))
         try:
             yield log
         finally:

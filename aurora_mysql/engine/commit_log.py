@@ -9,13 +9,16 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Protocol
 
+from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError, mysql_error
-from aurora_mysql.redo.codec import encode_changes, encode_commit
+from aurora_mysql.redo.codec import encode_commit, encode_large_commit
 from aurora_mysql.redo.column_rows import is_columnar
+from aurora_mysql.redo.large_body import CompressedChanges
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled
 from aurora_mysql.util.gil import yield_gil
@@ -24,8 +27,9 @@ from aurora_mysql.util.histogram import DurationHistogram
 log = logging.getLogger(__name__)
 
 
-#: A commit with more rows is encoded on another thread, so that it doesn't block the event loop.
+#: A commit with more rows or bytes is encoded on another thread, so that it doesn't block the event loop.
 MAX_INLINE_ENCODED_ROWS = 10_000
+_MAX_INLINE_ENCODED_BYTES = 2 << 20
 #: A batch with this many commits is appended without waiting for more.
 FULL_BATCH_COMMITS = 16
 #: How often per commit timeout the quorum's progress is checked while commits wait.
@@ -49,6 +53,8 @@ class WritableVolume(Protocol):
 
     def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]: ...
 
+    def has_room(self, size_bytes: int) -> bool: ...
+
     def has_quorum_advanced(self) -> bool: ...
 
 
@@ -61,11 +67,11 @@ class InFlight:
     """Holds a commit that is not durable yet.
 
     `parts` are its encoded records, the last of which has `commit.lsn`. `done` is None once it has been called.
-    `begun_s` is the :func:`time.perf_counter` value at the request.
+    `begun_s` is the :func:`time.perf_counter` value at the request. The event loop must not read `SpilledRecords`.
     """
 
     commit: Commit
-    parts: list[bytes]
+    parts: Sequence[bytes]
     finish: Callable[[], None] | None = None
     done: Done | None = field(default=None, repr=False)
     begun_s: float = field(default_factory=time.perf_counter)
@@ -108,6 +114,7 @@ class CommitLog:
 
     A commit times out when the write quorum has made no progress for `timeout_s` while it waited, however long it has
     waited in all. Commits for which the volume's queue has no room wait here in order, at most one per session.
+    The records of a large commit are in a temporary file in `directory`.
     """
 
     def __init__(
@@ -117,8 +124,9 @@ class CommitLog:
         timeout_s: float,
         on_durable: Callable[[list[InFlight]], None],
         last_time_us: int = 0,
+        directory: Path | None = None,
     ) -> None:
-        self._volume = volume
+        self._volume, self._directory = volume, directory
         self._timeout_s = timeout_s
         self._on_durable = on_durable
         self._loop = asyncio.get_running_loop()
@@ -206,9 +214,9 @@ class CommitLog:
                     spare_bytes = self._volume.spare_bytes
             changes = None
             if is_large(commit) or spare_bytes is not None:
-                changes = await self._loop.run_in_executor(None, encode_changes, commit.changes, yield_gil)
+                changes = await self._loop.run_in_executor(None, self._compress, commit)
                 # These rows would take the space of the checkpoints that can free the disk.
-                if spare_bytes is not None and len(changes) > spare_bytes:
+                if spare_bytes is not None and changes.raw_bytes > spare_bytes:
                     raise mysql_error(1114, "binary log")
             if not self._writable.is_set():
                 await self._wait_writable()
@@ -222,6 +230,17 @@ class CommitLog:
             raise
         await future
         return commit.lsn
+
+    def _compress(self, commit: Commit) -> CompressedChanges:
+        """Encode the rows of a large commit, on a worker thread."""
+        try:
+            changes = CompressedChanges(commit.changes, self._directory, yield_gil)
+        except OSError as error:
+            log.warning("a temporary file of a large commit has failed: %s", error)
+            raise mysql_error(1114, "redo log") from None
+        if changes.is_spilled and not self._volume.has_room(changes.size_bytes):
+            raise mysql_error(1114, "redo log")
+        return changes
 
     @property
     def accepts_without_waiting(self) -> bool:
@@ -239,14 +258,14 @@ class CommitLog:
         """
         self.enqueue(InFlight(commit, [], finish, done))
 
-    def enqueue(self, item: InFlight, changes: bytes | None = None) -> None:
+    def enqueue(self, item: InFlight, changes: CompressedChanges | None = None) -> None:
         """Encode a commit and queue it as :meth:`submit` does. `changes` are its encoded rows, if known."""
         commit = item.commit
         # Times increase with LSNs even if the clock goes back, so the commits before a time are a prefix of the log.
         commit.commit_time_us = self._last_time_us = max(time.time_ns() // 1000, self._last_time_us + 1)
         if self.binlog is not None:
             self.binlog.assign_gtids(commit)
-        item.parts = encode_commit(commit, changes)
+        item.parts = encode_commit(commit) if changes is None else encode_large_commit(commit, changes)
         self._gathered.append(item)
         if len(self._gathered) > 1:
             return
@@ -383,12 +402,16 @@ def _omit_old_rows(commit: Commit) -> None:
 
 def is_large(commit: Commit) -> bool:
     """Return True if the commit's rows take long to encode."""
-    rows = 0
+    rows = size_bytes = 0
     for change in commit.changes:
         if is_columnar(change) or is_spilled(change):
             return True
         rows += len(change.upserts) + len(change.deletes)
-    return rows > MAX_INLINE_ENCODED_ROWS
+        before = change.before
+        for part in (change.upserts,) if before is None else (change.upserts, before.upserts, before.deletes):
+            if type(part) is Rows:
+                size_bytes += part.size_bytes
+    return rows > MAX_INLINE_ENCODED_ROWS or size_bytes > _MAX_INLINE_ENCODED_BYTES
 
 
 def _make_refusal(error: Exception) -> Callable[[], Exception]:

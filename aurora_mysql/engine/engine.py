@@ -178,6 +178,7 @@ class Engine(EngineState):
             timeout_s=self.options.commit_timeout_s,
             on_durable=self._handle_durable,
             last_time_us=self.last_commit_time_us,
+            directory=self.directory,
         )
         self._publish()
         return self._log

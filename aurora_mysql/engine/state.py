@@ -102,7 +102,7 @@ class EngineState:
         )
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
-        self.change_logs = ChangeLogs()
+        self.change_logs = ChangeLogs(directory)
         self.throttle = Throttle()
         self.get_reader_pressure: Callable[[], float] = lambda: 0.0
         self._keys: dict[int, TableKeys] = {}

@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 import msgpack
 import zstandard
 
 from aurora_mysql.core._native import decode_changes
-from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
+from aurora_mysql.errors import CorruptRecordError, StorageError, VolumeFormatError
 from aurora_mysql.redo.archive import unarchive
 from aurora_mysql.redo.catalog_codec import decode_delta, encode_delta
-from aurora_mysql.redo.change_codec import build_change, find_flags
+from aurora_mysql.redo.change_codec import build_change
 from aurora_mysql.redo.header import (
     FLAG_ARROW,
     FLAG_ARROW_BEFORE,
@@ -27,15 +28,14 @@ from aurora_mysql.redo.header import (
     FLAG_ZSTD,
     FORMAT,
     KNOWN_FLAGS,
+    PART_BYTES,
     PART_HEADER,
     RAW_LENGTH,
     StoredRecord,
 )
+from aurora_mysql.redo.large_body import BodyReader, CompressedChanges
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
-from aurora_mysql.redo.spilled_changes import read_packed
-
-#: Largest record body by default (bytes).
-PART_BYTES = 4 << 20
+from aurora_mysql.redo.spilled_changes import get_flags, read_packed
 
 #: Bodies below this are never compressed (bytes).
 COMPRESS_FROM_BYTES = 1024
@@ -75,7 +75,7 @@ def encode_changes(changes: Sequence[TableChange], pause: Callable[[], None] = _
     packed: list[bytes] = [_contexts.packer.pack_array_header(len(changes))]
     for change in changes:
         pause()
-        packed.append(read_packed(change)[0])
+        packed.append(read_packed(change))
     return b"".join(packed)
 
 
@@ -87,18 +87,10 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
     Raises:
         TypeError: a row contains a value that is not a storage value.
     """
-    flags = 0
+    head, tail, flags = _encode_other_fields(commit)
     for change in commit.changes:
-        flags |= find_flags(change)
-    schema: tuple[Any, ...] | None = None
-    if commit.schema is not None:
-        schema = (encode_delta(commit.schema.delta), list(commit.schema.statements))
-        if commit.schema.before is not None:
-            schema += (encode_delta(commit.schema.before),)
-            flags |= FLAG_BEFORE
-    pack, changes = _contexts.packer.pack, changes or encode_changes(commit.changes)
-    tail = pack(commit.counters) + (pack(None) if schema is None else msgpack.packb(schema))
-    body = b"".join((_ARRAY_OF_4, pack(commit.commit_time_us), changes, tail))
+        flags |= get_flags(change)
+    body = b"".join((head, changes or encode_changes(commit.changes), tail))
     commit.size_bytes = len(body)
     # Arrow buffers were already compressed, on another thread.
     if len(body) >= COMPRESS_FROM_BYTES and not flags & (FLAG_ARROW | FLAG_ARROW_BEFORE):
@@ -115,6 +107,26 @@ def encode_commit(commit: Commit, changes: bytes | None = None, *, part_bytes: i
     ]
 
 
+def encode_large_commit(commit: Commit, changes: CompressedChanges) -> Sequence[bytes]:
+    """Return the payloads like :func:`encode_commit`, in a time that hardly depends on the size of the changes."""
+    head, tail, flags = _encode_other_fields(commit)
+    commit.size_bytes = len(head) + changes.raw_bytes + len(tail)
+    return changes.build_records(head, tail, flags)
+
+
+def _encode_other_fields(commit: Commit) -> tuple[bytes, bytes, int]:
+    """Return the bytes of the body before and after the changes, and the flags that they need."""
+    flags, pack = 0, _contexts.packer.pack
+    schema: tuple[Any, ...] | None = None
+    if commit.schema is not None:
+        schema = (encode_delta(commit.schema.delta), list(commit.schema.statements))
+        if commit.schema.before is not None:
+            schema += (encode_delta(commit.schema.before),)
+            flags = FLAG_BEFORE
+    tail = pack(commit.counters) + (pack(None) if schema is None else msgpack.packb(schema))
+    return _ARRAY_OF_4 + pack(commit.commit_time_us), tail, flags
+
+
 def decode_body(flags: int, body: bytes) -> Commit:
     """Decode a complete body.
 
@@ -129,36 +141,46 @@ def decode_body(flags: int, body: bytes) -> Commit:
                 raise CorruptRecordError("a compressed record has another length than it says")
             body = raw
         commit_time_us, packed_changes, tail = decode_changes(body)
-        changes = [build_change(*packed) for packed in packed_changes]
-        counters, schema = msgpack.unpackb(tail, strict_map_key=False)
-        change = None
-        if schema is not None:
-            delta, statements = schema[:2]
-            before = decode_delta(schema[2]) if len(schema) > 2 else None
-            change = SchemaChange(decode_delta(delta), list(statements), before)
-        return Commit(
-            commit_time_us=commit_time_us, changes=changes, counters=counters, schema=change, size_bytes=len(body)
-        )
+        return _build_commit(commit_time_us, [build_change(*packed) for packed in packed_changes], tail, len(body))
     except (CorruptRecordError, VolumeFormatError):
         raise
     except Exception as error:
         raise CorruptRecordError(f"malformed redo record: {error}") from error
 
 
+def _build_commit(time_us: int, changes: list[TableChange], tail: bytes, size_bytes: int) -> Commit:
+    counters, schema = msgpack.unpackb(tail, strict_map_key=False)
+    change = None
+    if schema is not None:
+        delta, statements = schema[:2]
+        before = decode_delta(schema[2]) if len(schema) > 2 else None
+        change = SchemaChange(decode_delta(delta), list(statements), before)
+    return Commit(commit_time_us=time_us, changes=changes, counters=counters, schema=change, size_bytes=size_bytes)
+
+
 def is_large_record(payload: bytes) -> bool:
     """Return whether a record is large enough to be decoded off the event loop."""
+    return _measure_body(payload) >= _LARGE_BODY_BYTES
+
+
+def _measure_body(payload: bytes) -> int:
+    """Return about the uncompressed size of a commit that has one record, or else the size of the part."""
     length = len(payload)
     if length >= 2 + RAW_LENGTH.size and payload[1] & (FLAG_ZSTD | FLAG_PARTIAL) == FLAG_ZSTD:
         (length,) = RAW_LENGTH.unpack_from(payload, 2)
-    return length >= _LARGE_BODY_BYTES
+    return length
 
 
 class CommitAssembler:
-    """Assembles commits from records fed in LSN order. Call :meth:`reset` after a gap or a reconnect."""
+    """Assembles commits from records fed in LSN order. Call :meth:`reset` after a gap, a reconnect or an error.
 
-    def __init__(self) -> None:
-        self._parts: list[bytes] = []
-        self._count = 0
+    With a `directory`, the changes of a large commit are spilled to a temporary file there (spilled_changes.py).
+    """
+
+    def __init__(self, directory: Path | None = None) -> None:
+        self._directory = directory
+        self._body: BodyReader | None = None
+        self._number = self._count = 0
         self._flags = 0
         self._epoch = 0
         self._next_lsn = 0
@@ -166,11 +188,11 @@ class CommitAssembler:
     @property
     def partial(self) -> bool:
         """True while a commit is incomplete."""
-        return bool(self._parts)
+        return self._body is not None
 
     def reset(self) -> None:
         """Forget an incomplete commit."""
-        self._parts = []
+        self._body, self._number = None, 0
 
     def feed(self, record: StoredRecord) -> Commit | None:
         """Return the commit that `record` completes, with its LSN and epoch, or None if more parts follow.
@@ -178,6 +200,7 @@ class CommitAssembler:
         Raises:
             CorruptRecordError: malformed, or not the expected part.
             VolumeFormatError: written by a newer version.
+            StorageError: there is no room for a large commit.
         """
         payload = record.payload
         if len(payload) < 2:
@@ -189,18 +212,18 @@ class CommitAssembler:
         flags = payload[1]
         if flags & ~KNOWN_FLAGS:
             raise VolumeFormatError(f"record {record.lsn} has unknown flags {flags:#x}")
-        if not flags & FLAG_PARTIAL:
-            if self._parts:
-                raise CorruptRecordError(f"record {record.lsn} starts a commit inside another one")
-            if not record.cpl:
-                raise CorruptRecordError(f"record {record.lsn} is a whole commit but not a completion point")
-            commit = decode_body(flags, payload[2:])
+        if flags & FLAG_PARTIAL:
+            commit = self._feed_part(record, flags)
+        elif self._body is not None:
+            raise CorruptRecordError(f"record {record.lsn} starts a commit inside another one")
+        elif not record.cpl:
+            raise CorruptRecordError(f"record {record.lsn} is a whole commit but not a completion point")
+        elif flags & FLAG_ZSTD and _measure_body(payload) > PART_BYTES:
+            commit = self._feed_body(record, 2)
         else:
-            part = self._feed_part(record, flags)
-            if part is None:
-                return None
-            commit = part
-        commit.lsn, commit.epoch = record.lsn, record.epoch
+            commit = decode_body(flags, payload[2:])
+        if commit is not None:
+            commit.lsn, commit.epoch = record.lsn, record.epoch
         return commit
 
     def _feed_part(self, record: StoredRecord, flags: int) -> Commit | None:
@@ -209,8 +232,8 @@ class CommitAssembler:
         if len(payload) <= start:
             raise CorruptRecordError(f"record {record.lsn} is too short for a part")
         number, count = PART_HEADER.unpack_from(payload, 2)
-        if number != len(self._parts) or count < 2 or number >= count:
-            raise CorruptRecordError(f"record {record.lsn} is part {number} of {count}; {len(self._parts)} was due")
+        if number != self._number or count < 2 or number >= count:
+            raise CorruptRecordError(f"record {record.lsn} is part {number} of {count}; {self._number} was due")
         if number == 0:
             self._count, self._flags, self._epoch = count, flags, record.epoch
         elif (count, flags, record.epoch, record.lsn) != (self._count, self._flags, self._epoch, self._next_lsn):
@@ -218,18 +241,28 @@ class CommitAssembler:
         last = number == count - 1
         if record.cpl != last:
             raise CorruptRecordError(f"record {record.lsn}: completion point flag and part number disagree")
-        self._parts.append(payload[start:])
-        self._next_lsn = record.lsn + 1
-        if not last:
-            return None
-        body = b"".join(self._parts)
-        self._parts = []
-        return decode_body(flags & ~FLAG_PARTIAL, body)
+        self._number, self._next_lsn = number + 1, record.lsn + 1
+        return self._feed_body(record, start)
+
+    def _feed_body(self, record: StoredRecord, start: int) -> Commit | None:
+        body = self._body = self._body or BodyReader(record.payload[1], self._directory)
+        try:
+            body.feed(memoryview(record.payload)[start:])
+            if not record.cpl:
+                return None
+            self.reset()
+            return _build_commit(*body.finish())
+        except (CorruptRecordError, VolumeFormatError):
+            raise
+        except Exception as error:
+            if isinstance(error, OSError) and error.errno:  # Arrow reports damage as an OSError without a number
+                raise StorageError(f"there is no room for the commit of record {record.lsn}: {error}") from error
+            raise CorruptRecordError(f"malformed redo record: {error}") from error
 
 
-def archived_commits(chunks: Iterable[bytes]) -> Iterator[Commit]:
-    """Yield the commits of an archive. Raises like :func:`unarchive`."""
-    assembler = CommitAssembler()
+def archived_commits(chunks: Iterable[bytes], directory: Path | None = None) -> Iterator[Commit]:
+    """Yield the commits of an archive. Raises like :func:`unarchive`. `directory` is for :class:`CommitAssembler`."""
+    assembler = CommitAssembler(directory)
     for record in unarchive(chunks):
         commit = assembler.feed(record)
         if commit is not None:

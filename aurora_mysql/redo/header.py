@@ -16,6 +16,8 @@ FORMAT = 1
 #: Record flags. `FLAG_ARROW_BEFORE` means that deletes and before-images may be Arrow columns too.
 FLAG_ZSTD, FLAG_PARTIAL, FLAG_BEFORE, FLAG_ARROW, FLAG_ARROW_BEFORE = 1, 2, 4, 8, 16
 KNOWN_FLAGS = FLAG_ZSTD | FLAG_PARTIAL | FLAG_BEFORE | FLAG_ARROW | FLAG_ARROW_BEFORE
+#: A larger body is split. Four parts and their headers fit into a segment of the volume.
+PART_BYTES = (4 << 20) - 4096
 PART_HEADER = struct.Struct(">II")
 RAW_LENGTH = struct.Struct(">Q")
 

@@ -112,14 +112,19 @@ def load_change(change: TableChange) -> TableChange:
     return loaded
 
 
-def read_packed(change: TableChange) -> tuple[bytes, int]:
-    """Return the encoding of any change and its record flags, without decoding a spilled one if possible."""
+def read_packed(change: TableChange) -> bytes:
+    """Return the encoding of any change, without decoding a spilled one if possible."""
     if type(change.upserts) is SpilledRows:
         stored = change.upserts.stored
         if (stored.table_id, stored.has_before) == (change.table_id, change.before is not None):
-            return stored.read(), stored.flags
+            return stored.read()
         change = load_change(change)
-    return pack_change(change), find_flags(change)
+    return pack_change(change)
+
+
+def get_flags(change: TableChange) -> int:
+    """Return the record flags of any change, without I/O."""
+    return change.upserts.stored.flags if type(change.upserts) is SpilledRows else find_flags(change)
 
 
 def count_inserted(change: TableChange) -> int:

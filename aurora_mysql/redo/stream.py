@@ -2,7 +2,7 @@
 
 Records are framed once for all readers. The writer never waits for a reader, although it slows down for one that
 reports a backlog. One that is too slow even then is disconnected, and one that requests records no longer in the ring
-gets GONE. Both catch up from the volume.
+gets GONE. Both catch up from the volume, as all readers do for a commit that is too large for memory.
 """
 
 from __future__ import annotations
@@ -40,6 +40,7 @@ from aurora_mysql.redo.frames import (
     read_frame,
 )
 from aurora_mysql.redo.stream_faults import StreamFaults
+from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 
 log = logging.getLogger(__name__)
 
@@ -152,6 +153,9 @@ class RedoStreamServer:
 
     def publish(self, last_lsn: int, parts: Sequence[bytes]) -> None:
         """Queue the records of a durable commit, which end at `last_lsn`. Call it in LSN order."""
+        if type(parts) is SpilledRecords:
+            self._skip_to(last_lsn)
+            return
         first = last_lsn - len(parts) + 1
         for lsn, payload in enumerate(parts, start=first):
             self._pending.append((lsn, self.epoch, lsn == last_lsn, payload))
@@ -165,6 +169,14 @@ class RedoStreamServer:
                 loop.call_later(wait_s, self._flush)
             else:
                 loop.call_soon(self._flush)
+
+    def _skip_to(self, lsn: int) -> None:
+        """Make every reader get the redo up to `lsn` from the volume, at its own speed."""
+        self._pending.clear()
+        self._ring.clear()
+        self._ring_bytes, self._first_lsn, self.vdl = 0, lsn + 1, lsn
+        for follower in list(self.followers.values()):
+            self._drop(follower)
 
     def _flush(self) -> None:
         self._flush_scheduled = False

@@ -10,6 +10,7 @@ from aurora_mysql.binlog.decoder import EventDecoder
 from aurora_mysql.catalog.model import BINLOG_STATE_KEY, Catalog, Column, ColumnType, Index, IndexPart, Table
 from aurora_mysql.redo.codec import decode_body, encode_commit
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange, diff_rows
+from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.replication.source.encoder import LogEncoder
 from aurora_mysql.replication.source.layout import Progress, define_state_table
 from aurora_mysql.replication.source.messages import Batch, LogOptions, RedoRecord
@@ -25,13 +26,24 @@ def make_rows(generator):
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_no_step_of_the_row_order_violates_a_unique_key(seed):
+@pytest.mark.parametrize("spills", [False, True])
+def test_no_step_of_the_row_order_violates_a_unique_key(seed, spills, tmp_path):
     generator = random.Random(seed)
     rows, wanted = make_rows(generator), make_rows(generator)
     deleted = [row for key, row in rows.items() if key not in wanted]
     before = RowsBefore([diff_rows(rows[key], row) if key in rows else None for key, row in wanted.items()], deleted)
     change = TableChange(1, list(wanted.values()), [row[:1] for row in deleted], before)
-    for old, new in list_transactions([TABLE], Commit(changes=[change]))[0]:
+    commit = Commit(changes=[change])
+    if spills:
+        pairs = zip(change.upserts, before.upserts, strict=True)
+        parts = [TableChange(1, [row], (), RowsBefore([old])) for row, old in pairs]
+        parts.append(TableChange(1, (), change.deletes, RowsBefore(None, deleted)))
+        spool = ChangeSpool(tmp_path, 0)
+        assert encode_commit_events([TABLE], Commit(changes=[spool.add(change)])) == encode_commit_events(
+            [TABLE], commit
+        )
+        commit = Commit(changes=list(map(spool.add, parts)))
+    for old, new in list_transactions([TABLE], commit)[0]:
         if old is not None:
             assert rows.pop(old[0]) == old
         if new is not None:
@@ -57,12 +69,14 @@ def test_the_gtids_of_failed_commits_become_empty_transactions():
     assert outputs[-1].progress[1:] == (7, 4, 1, len(data))
 
 
-def test_a_stored_value_that_mysql_cannot_hold_becomes_an_incident_and_the_log_continues():
+def test_a_stored_value_that_mysql_cannot_hold_becomes_an_incident_and_the_log_continues(tmp_path):
     table = Table(1, "d", "t", (COLUMNS[0], Column("j", ColumnType("json"))), INDEXES[:1])
     rows = [(1, f'{{"{"k" * 70000}": 1}}'), (2, "1")]
     commit = Commit(changes=[TableChange(1, rows, (), RowsBefore(), b"\0\0\1\0")])
     kinds = [events.EventType(event[4]).name for event in encode_commit_events([table], commit, 2)]
     assert kinds == ["GTID", "INCIDENT", "GTID", "QUERY", "TABLE_MAP", "WRITE_ROWS", "XID"]
+    spilled = Commit(changes=[ChangeSpool(tmp_path, 0).add(TableChange(1, rows, (), RowsBefore()))])
+    assert [events.EventType(event[4]).name for event in encode_commit_events([table], spilled)] == kinds[:2]
 
 
 def test_each_transaction_of_a_group_has_its_own_gtid():

@@ -17,6 +17,7 @@ from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, EncryptedRedo, RedoC
 from aurora_mysql.encryption.root_key import KEY_BYTES, RootKey
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.copies.local_copy import LocalCopy, create_volume
+from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 from aurora_mysql.storage.quorum.copy_health import SlowCopyPolicy
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record, VolumeOptions, VolumeState
@@ -140,6 +141,8 @@ class World:
         if seed % 4 == 3:
             self.cipher = EncryptedRedo(RootKey("root", seed.to_bytes(KEY_BYTES, "big")), CLUSTER_ID)
             self.plan.options = replace(self.plan.options, async_encrypt_bytes=self.plan.options.batch_bytes // 2)
+        #: Commits of several records are read on demand, as from a temporary file.
+        self.spills = seed % 11 < 4 and not only
         if seed % 5 == 2 and not only:
             self.plan.faults["drag"] = 1.0
         if seed % 3 == 1 and not only:
@@ -277,8 +280,9 @@ class World:
             # Record the payloads first, since the acknowledgement may arrive before append returns.
             for part, payload in enumerate(payloads):
                 writer.sent[lsn + 1 + part] = (payload, part == parts - 1)
+            spilled = SpilledRecords(list(map(len, payloads)), payloads.__getitem__)
             try:
-                reached = volume.append(payloads)
+                reached = volume.append(spilled if self.spills and parts > 1 else payloads)
             except StorageError:
                 for part in range(parts):
                     del writer.sent[lsn + 1 + part]

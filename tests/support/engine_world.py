@@ -85,6 +85,9 @@ class MemoryVolume:
             asyncio.get_running_loop().call_soon(self.make_durable, self.next)
         return lsns
 
+    def has_room(self, size_bytes: int) -> bool:
+        return True
+
     def has_quorum_advanced(self) -> bool:
         return self.is_advancing
 

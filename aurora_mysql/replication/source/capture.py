@@ -16,6 +16,7 @@ from aurora_mysql.replication.source.layout import ANNOTATION_ROW, Annotation, p
 from aurora_mysql.replication.source.messages import RedoRecord
 from aurora_mysql.replication.source.statement_text import describe_schema_change
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 
 #: If more redo than this waits for the encoder, the queue is dropped and the redo is read from the volume.
 MAX_QUEUED_BYTES = 32 << 20
@@ -75,7 +76,8 @@ class CommitCapture:
             if self.table_id not in commit.counters and commit.schema is None:
                 continue
             self._wakeup.set()
-            if self._records is None:
+            if self._records is None or type(item.parts) is SpilledRecords:
+                self._records = None
                 return
             for lsn, part in enumerate(item.parts, commit.lsn - len(item.parts) + 1):
                 self._records.append(RedoRecord(lsn, commit.epoch, lsn == commit.lsn, part))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from functools import partial
+from pathlib import Path
 
 import zstandard
 
@@ -27,14 +29,21 @@ class LogEncoder:
     """Continues the log from `progress`, in `file`. Without a file, the first batch must only ask for a rotation."""
 
     def __init__(
-        self, catalog: Catalog, progress: Progress, file: LogFile | None, send: Callable[[Output], None]
+        self,
+        catalog: Catalog,
+        progress: Progress,
+        file: LogFile | None,
+        send: Callable[[Output], None],
+        directory: Path | None = None,
     ) -> None:
-        self._assembler, self._send = CommitAssembler(), send
+        self._assembler, self._send = CommitAssembler(directory), send
         self._uuid, self._lsn, next_gtid, file_number, offset = progress
         file = self._file = file or LogFile(file_number, 0, 0, 0)
         file_start = file.start_offset, file.first_gtid
         self._log = EventWriter(pack_uuid(self._uuid), _VERSION_NUMBER, (offset, next_gtid), file_start, BEGIN, COMMIT)
-        self._transactions = TransactionWriter(catalog, self._log)
+        self._transactions = TransactionWriter(
+            catalog, self._log, directory, partial(self._compress_chunks, takes_last=False)
+        )
         self._new_files: list[LogFile] = []
         self._chunks: list[Chunk] = []
         self._compressor = zstandard.ZstdCompressor(level=1)

@@ -10,8 +10,8 @@ from aurora_mysql.replication.source.messages import Start
 from aurora_mysql.replication.worker_process import ParentPipe
 
 
-def _rewind_catalog(catalog: Catalog, pipe: ParentPipe) -> Catalog:
-    assembler, inverses = CommitAssembler(), []
+def _rewind_catalog(start: Start, pipe: ParentPipe) -> Catalog:
+    catalog, assembler, inverses = decode_catalog(start.catalog), CommitAssembler(start.directory), []
     while records := pipe.receive():
         for commit in map(assembler.feed, records):
             if commit is not None and commit.schema is not None and commit.schema.before is not None:
@@ -24,7 +24,7 @@ def _rewind_catalog(catalog: Catalog, pipe: ParentPipe) -> Catalog:
 def main() -> None:
     pipe = ParentPipe()
     start: Start = pipe.receive()
-    encoder = LogEncoder(_rewind_catalog(decode_catalog(start.catalog), pipe), start.progress, start.file, pipe.send)
+    encoder = LogEncoder(_rewind_catalog(start, pipe), start.progress, start.file, pipe.send, start.directory)
     while True:
         encoder.encode(pipe.receive())
 

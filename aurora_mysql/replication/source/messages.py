@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import NamedTuple
 
 from aurora_mysql.replication.source.layout import Chunk, LogFile, Progress
@@ -23,6 +24,8 @@ class Start(NamedTuple):
     catalog: bytes
     progress: Progress
     file: LogFile | None
+    #: For temporary files. A writer of an earlier release names none.
+    directory: Path | None = None
 
 
 class LogOptions(NamedTuple):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 from aurora_mysql.binlog import events, query_settings
@@ -17,6 +19,8 @@ from aurora_mysql.engine.keys import project_normalized
 from aurora_mysql.errors import CorruptRecordError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.spilled_changes import is_spilled, load_change
+from aurora_mysql.replication.source.large_transaction import LargeTransaction
 from aurora_mysql.replication.source.layout import Annotation, unpack_state_row
 from aurora_mysql.replication.source.messages import RedoRecord
 
@@ -34,7 +38,15 @@ COMMIT = EventType.QUERY, encode_query("", b"COMMIT", _PLAIN_SETTINGS), events.S
 class TransactionWriter:
     """Follows the catalog through the redo. It must be given every commit that changes the schema."""
 
-    def __init__(self, catalog: Catalog, log: EventWriter) -> None:
+    def __init__(
+        self,
+        catalog: Catalog,
+        log: EventWriter,
+        directory: Path | None = None,
+        on_progress: Callable[[], None] = lambda: None,
+    ) -> None:
+        """The last two arguments are for :class:`LargeTransaction`."""
+        self._directory, self._on_progress = directory, on_progress
         self._catalog, self._log = catalog, log
         self._state_table_id = catalog.tables[BINLOG_STATE_KEY].id
         self._encoders: dict[tuple[int, bool], RowEncoder] = {}
@@ -62,12 +74,14 @@ class TransactionWriter:
                 flags = events.SUPPRESS_USE if step.settings["changes_database"] else 0
                 query = EventType.QUERY, encode_query(database, sql, _convert_settings(step.settings)), flags
                 log.add_transaction((query,), step.settings["time_us"], server_id, time_us, True)
-            if rows is not None:
+            if isinstance(rows, LargeTransaction):
+                rows.write(log, BEGIN, time_us, server_id)
+            elif rows is not None:
                 log.add_rows(rows, time_us, server_id)
 
-    def _decode_rows(self, parts: Sequence[bytes], full_metadata: bool) -> RowTransactions | None:
+    def _decode_rows(self, parts: Sequence[bytes], full_metadata: bool) -> RowTransactions | LargeTransaction | None:
         """Return the rows of an earlier step, whose records also have the definition of their table."""
-        assembler = CommitAssembler()
+        assembler = CommitAssembler(self._directory)
         for lsn, part in enumerate(parts, 1):
             if (commit := assembler.feed(RedoRecord(lsn, 0, lsn == len(parts), part))) and commit.schema:
                 rows = self._collect_rows(commit, Catalog().apply(commit.schema.delta), full_metadata)
@@ -75,7 +89,9 @@ class TransactionWriter:
                 return rows
         return None
 
-    def _collect_rows(self, commit: Commit, catalog: Catalog, full_metadata: bool) -> RowTransactions:
+    def _collect_rows(
+        self, commit: Commit, catalog: Catalog, full_metadata: bool
+    ) -> RowTransactions | LargeTransaction:
         by_table: dict[int, list[TableChange]] = defaultdict(list)
         for change in commit.changes:
             by_table[change.table_id].append(change)
@@ -86,8 +102,15 @@ class TransactionWriter:
                 continue
             if (encoder := self._encoders.get((table_id, full_metadata))) is None:
                 encoder = self._encoders[table_id, full_metadata] = _build_encoder(table, full_metadata)
-            tables.append((encoder, list(map(_list_parts, changes))))
-        return RowTransactions(tables)
+            tables.append((encoder, changes))
+        if any(map(is_spilled, commit.changes)) and not any(change.transactions for change in commit.changes):
+            parts = [partial(_load_rows, [(encoder, [change])]) for encoder, changes in tables for change in changes]
+            return LargeTransaction(parts, self._directory, self._on_progress)
+        return _load_rows(tables)
+
+
+def _load_rows(tables: Sequence[tuple[RowEncoder, list[TableChange]]]) -> RowTransactions:
+    return RowTransactions([(encoder, [_list_parts(load_change(c)) for c in changes]) for encoder, changes in tables])
 
 
 def _build_encoder(table: Table, full_metadata: bool) -> RowEncoder:

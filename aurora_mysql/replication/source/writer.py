@@ -72,7 +72,9 @@ class LogWriter:
         state, catalog, to_lsn = self.store.state, self._engine.catalog, self._engine.visible_lsn
         self._capture.take_records()
         encoded = await asyncio.to_thread(encode_catalog, catalog)
-        await encoder.send(Start(encoded, state.progress, state.files[-1] if state.files else None))
+        await encoder.send(
+            Start(encoded, state.progress, state.files[-1] if state.files else None, self._engine.directory)
+        )
         async for records in self._read_backlog(to_lsn):
             await encoder.send(records)
         await encoder.send([])

@@ -21,11 +21,12 @@ class Batch:
     `encrypt`, if given, is applied to each record. Without `lock` the constructor encodes the batch; with `lock` the
     first copy thread that needs it does, and sets `is_encoded`. `plain_bytes` is the size of the original payloads, and
     `body_bytes` that of the encoded body. `header_fields` and `body` exist once the batch is encoded.
+    `memory_bytes` counts towards the limit of a queue, and is 0 for a batch in a temporary file.
     """
 
     __slots__ = (
         *("body", "header_fields", "_lock", "_records", "_encrypt"),
-        *("body_bytes", "epoch", "first_lsn", "last_lsn", "plain_bytes", "is_encoded", "vdl"),
+        *("body_bytes", "epoch", "first_lsn", "last_lsn", "memory_bytes", "plain_bytes", "is_encoded", "vdl"),
     )
 
     def __init__(
@@ -44,7 +45,7 @@ class Batch:
         self._encrypt, self._lock = encrypt, lock
         self.is_encoded = False
         overhead_bytes = RECORD_HEAD_BYTES + (0 if encrypt is None else OVERHEAD_BYTES)
-        self.body_bytes = self.plain_bytes + overhead_bytes * len(records)
+        self.body_bytes = self.memory_bytes = self.plain_bytes + overhead_bytes * len(records)
         if lock is None:
             self._encode()
 
@@ -128,6 +129,10 @@ class RecentBatches:
         self._batches: deque[Batch] = deque()
 
     def add(self, batch: Batch) -> None:
+        if not batch.memory_bytes:  # it would keep the whole temporary file
+            self._batches.clear()
+            self._bytes = 0
+            return
         self._batches.append(batch)
         self._bytes += batch.body_bytes + self._OVERHEAD_BYTES
         while self._bytes > self._max_bytes:

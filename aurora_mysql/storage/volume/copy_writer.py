@@ -203,7 +203,7 @@ class CopyWriter(ABC, Generic[C]):
         if self.queue and self._is_full(batch):
             return False
         self.queue.append(batch)
-        self.queued_bytes += batch.body_bytes
+        self.queued_bytes += batch.memory_bytes
         return True
 
     def start_writing(self) -> None:
@@ -260,7 +260,7 @@ class CopyWriter(ABC, Generic[C]):
         self.scl = batch.last_lsn
         if self.queue and self.queue[0] is batch:
             self.queue.popleft()
-            self.queued_bytes -= batch.body_bytes
+            self.queued_bytes -= batch.memory_bytes
         return 0.0 if began_s is None else now_s - began_s
 
     def _write_next(self) -> None:

@@ -13,6 +13,7 @@ from aurora_mysql.encryption.redo_cipher import RedoEncryptor
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError
 from aurora_mysql.storage.copies.batch import Batch, RecentBatches
 from aurora_mysql.storage.copies.preallocation import BatchBoundaries
+from aurora_mysql.storage.copies.spilled_records import SpilledBatch, SpilledCommit, SpilledRecords, measure_records
 from aurora_mysql.storage.io.runtime import Runtime
 from aurora_mysql.storage.quorum.copy_health import CopyHealth
 from aurora_mysql.storage.quorum.layout import (
@@ -61,7 +62,7 @@ class GroupCommit:
         self._tracker.expect(vdl)
         self._progress = QuorumProgress()
         self._next_lsn = vdl + 1
-        self._waiting: deque[tuple[bytes, bool]] = deque()
+        self._waiting: deque[tuple[bytes, bool] | SpilledCommit] = deque()
         self._packed_lsn = vdl
         self._boundaries = BatchBoundaries()
         self._meter = SizeMeter(options.limits)
@@ -111,16 +112,19 @@ class GroupCommit:
             for parts in commits:
                 if not parts:
                     raise StorageError("a commit has at least one part")
-                size = sum(map(len, parts))
+                size = measure_records(parts)
                 if self._queued_bytes and self._queued_bytes + size > self._options.max_queued_bytes:
                     if lsns:
                         break
                     if self._too_many_full():
                         raise StorageError("the volume is full")
                     raise QuorumLostError("too many commits wait for the copies of the volume")
-                for part in parts[:-1]:
-                    self._waiting.append((bytes(part), False))
-                self._waiting.append((bytes(parts[-1]), True))
+                if type(parts) is SpilledRecords:
+                    self._waiting.append(SpilledCommit(parts, self._next_lsn, self._encrypt, self._runtime.lock()))
+                else:
+                    for part in parts[:-1]:
+                        self._waiting.append((bytes(part), False))
+                    self._waiting.append((bytes(parts[-1]), True))
                 self._queued_bytes += size
                 self._meter.used_bytes += size
                 self._next_lsn += len(parts)
@@ -139,24 +143,10 @@ class GroupCommit:
         """Dispatch the queued records to the live copies as one batch. The caller holds the lock."""
         if not self._waiting or self._closed:
             return
-        records: list[tuple[bytes, bool]] = []
-        size, first = 0, self._packed_lsn + 1
-        max_records = self._boundaries.after(first) - first
-        while self._waiting and len(records) < max_records:
-            if records and size + len(self._waiting[0][0]) > self._options.batch_bytes:
-                break
-            record = self._waiting.popleft()
-            size += len(record[0])
-            records.append(record)
-        off_loop = self._encrypt is not None and size >= self._options.async_encrypt_bytes
-        lock = self._runtime.lock() if off_loop else None
-        batch = Batch(self.epoch, first, tuple(records), self._tracker.vdl, self._encrypt, lock)
+        batch = self._take_batch()
         self._packed_lsn = batch.last_lsn
         self.batches += 1
-        self.appended_bytes += size
-        for number, (_, cpl) in enumerate(records):
-            if cpl:
-                self._tracker.expect(first + number)
+        self.appended_bytes += batch.plain_bytes
         self._retained.append(batch)
         lockstep = self._lockstep = self._lockstep or Lockstep.try_begin(self._writers.values())
         if lockstep is None or not lockstep.try_write(
@@ -164,6 +154,28 @@ class GroupCommit:
         ):
             self.end_lockstep()
             self._send_to_each_copy(batch)
+
+    def _take_batch(self) -> Batch:
+        """Remove the next batch from the queue, and expect the commits that end in it."""
+        records: list[tuple[bytes, bool]] = []
+        size, first, waiting = 0, self._packed_lsn + 1, self._waiting
+        max_records = self._boundaries.after(first) - first
+        if isinstance(spilled := waiting[0], SpilledCommit):
+            if first == spilled.last_lsn:
+                waiting.popleft()
+                self._tracker.expect(first)
+            return SpilledBatch(self.epoch, first, spilled, self._tracker.vdl)
+        while waiting and len(records) < max_records and isinstance(record := waiting[0], tuple):
+            if records and size + len(record[0]) > self._options.batch_bytes:
+                break
+            waiting.popleft()
+            if record[1]:
+                self._tracker.expect(first + len(records))
+            size += len(record[0])
+            records.append(record)
+        off_loop = self._encrypt is not None and size >= self._options.async_encrypt_bytes
+        lock = self._runtime.lock() if off_loop else None
+        return Batch(self.epoch, first, tuple(records), self._tracker.vdl, self._encrypt, lock)
 
     def _on_lockstep_written(self, lockstep: Lockstep, error: str | None, fence: bytes | None) -> None:
         vdl = None

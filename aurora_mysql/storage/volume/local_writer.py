@@ -100,7 +100,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
     def _is_full(self, batch: Batch) -> bool:
         options = self._options
         too_many = len(self.queue) >= options.copy_queue_batches + self.batches_missed
-        return too_many or self.queued_bytes + batch.body_bytes > options.copy_queue_bytes
+        return too_many or self.queued_bytes + batch.memory_bytes > options.copy_queue_bytes
 
     def _try_reset(self) -> bool:
         with self._volume_lock:

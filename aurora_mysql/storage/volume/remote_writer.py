@@ -23,7 +23,7 @@ class RemoteCopyWriter(CopyWriter[RemoteCopy]):
     _pipe: Pipeline | None = None
 
     def _is_full(self, batch: Batch) -> bool:
-        return self.queued_bytes + batch.body_bytes > self._options.copy_queue_bytes
+        return self.queued_bytes + batch.memory_bytes > self._options.copy_queue_bytes
 
     def delivered_bytes(self) -> int:
         return 0 if (pipe := self._pipe) is None else pipe.delivered_bytes()

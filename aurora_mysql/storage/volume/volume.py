@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import logging
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -75,6 +77,7 @@ class Volume(GroupCommit):
         #: Set by that monitor too: the size of a commit that the binary log could still store, or None if unknown.
         self.spare_bytes: int | None = None
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
+        self._device_probe = BackgroundProbe[int, object]("copy-device", _USAGE_TTL_S)
         self._disk_groups: dict[int, DiskGroup] = {}
         self._writers = {copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies}
         self.sources = recovered.trusted
@@ -227,6 +230,26 @@ class Volume(GroupCommit):
     def may_grow(self) -> bool:
         """True while commits may write rows: the volume is below its size limit and the disks have space."""
         return self._meter.may_grow and self.has_free_space
+
+    def has_room(self, size_bytes: int) -> bool:
+        """Return False if a commit would fill the disks before it is complete, and so block all others. This blocks."""
+        writers = self._writers.values()
+        usage = self._usage_probe.poll({w.id: w.copy.disk_usage for w in writers}, _USAGE_TTL_S)
+        devices = self._device_probe.poll({w.id: partial(self._find_device, w.copy) for w in writers}, _USAGE_TTL_S)
+        sharing, needed_bytes = Counter(devices.values()), size_bytes + self._options.segment_bytes
+        full = {
+            copy
+            for copy, (_, free_bytes) in usage.items()
+            if free_bytes is not None and copy in devices and free_bytes < needed_bytes * sharing[devices[copy]]
+        }
+        return self._can_write([w.id for w in writers if w.id not in full])
+
+    def _find_device(self, copy: Copy) -> object:
+        """Return a value that copies on one disk share. Those in one zone of another machine are assumed to."""
+        try:
+            return copy.disk.device(copy.path) if isinstance(copy, LocalCopy) else copy.layout.az
+        except OSError:
+            return copy.path  # the copy's state reports the failure
 
     @property
     def wants_checkpoint(self) -> bool:
@@ -427,14 +450,14 @@ class Volume(GroupCommit):
             if (scl < self.target_lsn and not missed) or writer.history is not self.history:
                 self._keep_recent_batches()  # for the commits that arrive during the next refill
                 return False
-            writer.batches_missed = len(missed)
+            writer.batches_missed = len(missed) + sum(not batch.memory_bytes for batch in self._retained)
             writer.queue.clear()
             writer.queued_bytes = 0
             for batch in (*missed, *self._retained):
                 if batch.last_lsn > scl:
                     rest = batch.after(scl)
                     writer.queue.append(rest)
-                    writer.queued_bytes += rest.body_bytes
+                    writer.queued_bytes += rest.memory_bytes
             writer.live = True
             self._tracker.acknowledge(writer.id, scl)
             self._health.record_rejoin(writer.id, self._runtime.now_s())

@@ -73,7 +73,7 @@ def test_diff_restores_old_rows_and_is_reversible(steps: list[Step], upserts: li
     state: dict[int, str] = {k: old for step in reversed(steps) for k, (old, _) in step.items() if old is not None}
     for step in steps:
         touched.feed(commit(step))
-    change = touched.tables[1].undo_change()
+    change = next(touched.tables[1].list_undo_changes(), None)
     if not upserts and not deletes:
         assert change is None
         return
@@ -91,16 +91,22 @@ def test_diff_restores_old_rows_and_is_reversible(steps: list[Step], upserts: li
     assert [row[1] for row in change.before.deletes if row is not None] == [state[key] for key in deletes]
 
 
-def test_missing_before_images_are_looked_up() -> None:
-    touched = RedoDiff(catalog(A))
+@pytest.mark.parametrize("memory_bytes", [0, 1 << 20])
+def test_missing_before_images_are_looked_up(memory_bytes, tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr("aurora_mysql.backup.redo_diff.MEMORY_BYTES", memory_bytes)
+    touched = RedoDiff(catalog(A), tmp_path)
     touched.feed(commit({1: (None, "new"), 2: (None, "new"), 3: (None, None)}, known=False))
     touched.feed(commit({1: ("new", "newer"), 4: ("x", "y")}))
     found = touched.tables[1]
-    assert found.unknown_keys() == [3, 1, 2] or sorted(k[0] for k in found.unknown_keys()) == [1, 2, 3]
-    found.set_old_rows(iter([(2, "old"), (3, "gone")]))
-    change = found.undo_change()
-    assert change is not None and not found.unknown_keys()
-    assert sorted(change.upserts) == [(2, "old"), (3, "gone"), (4, "x")] and list(change.deletes) == [(1,)]
+    assert found.has_unknown_rows and found.memory_bytes <= memory_bytes
+    asked = []
+    found.load_old_rows(
+        lambda keys: asked.extend(keys) or [row for row in [(2, "old"), (3, "gone")] if row[:1] in keys]
+    )
+    assert sorted(asked) == [(1,), (2,), (3,)] and not found.has_unknown_rows
+    changes = list(found.list_undo_changes())
+    assert sorted(row for change in changes for row in change.upserts) == [(2, "old"), (3, "gone"), (4, "x")]
+    assert [row for change in changes for row in change.before.deletes] == [(1, "newer")]
 
 
 def test_dropped_tables_are_not_tracked() -> None:

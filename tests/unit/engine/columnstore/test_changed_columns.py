@@ -129,7 +129,7 @@ def test_changes_are_applied_isolated_and_reversible(tmp_path: Path) -> None:
         for commit in w.commits:
             if commit.lsn > lsn:
                 touched.feed(commit)
-        back = touched.tables[1].undo_change()
+        (back,) = touched.tables[1].list_undo_changes()
         assert back is not None and sorted(back.upserts) == [old(1), old(2), old(3), old(4), old(8)]
         await older.rollback()
         await late.rollback()

@@ -71,6 +71,12 @@ impl Log {
 
     /// Adds a GTID event and the transaction's other events.
     pub fn add_transaction(&mut self, events: &[Event], origin: Origin, commit_time_us: u64, is_ddl: bool) {
+        self.add_gtid((events.len(), events.iter().map(|event| event.1.len()).sum()), origin, commit_time_us, is_ddl);
+        events.iter().for_each(|event| self.add_event(event, origin));
+    }
+
+    /// Begins a transaction, given the number of its other events and the size of their bodies.
+    pub fn add_gtid(&mut self, (count, body_bytes): (usize, usize), origin: Origin, commit_time_us: u64, is_ddl: bool) {
         let earlier_in_file = self.next_gtid - self.file.1;
         let mut body = Vec::with_capacity(64);
         body.push(is_ddl.into());
@@ -78,7 +84,7 @@ impl Log {
         body.extend([earlier_in_file, earlier_in_file + 1].map(u64::to_le_bytes).as_flattened());
         body.extend(&commit_time_us.to_le_bytes()[..7]);
         // The transaction's length includes the bytes that encode it.
-        let other_bytes = HEADER_BYTES + body.len() + 4 + CHECKSUM_BYTES + events.iter().map(measure).sum::<usize>();
+        let other_bytes = (count + 1) * (HEADER_BYTES + CHECKSUM_BYTES) + body.len() + 4 + body_bytes;
         let (marker, size) = match other_bytes {
             ..250 => (None, 1),
             250..0xfffd => (Some(0xfc), 2),
@@ -89,6 +95,5 @@ impl Log {
         body.extend(marker.iter().chain(&length.to_le_bytes()[..size]).chain(&self.server_version.to_le_bytes()));
         self.add_event(&(GTID, body, 0), origin);
         self.next_gtid += 1;
-        events.iter().for_each(|event| self.add_event(event, origin));
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod events;
 pub mod images;
+pub mod released_keys;
 pub mod transactions;
 
 /// Why rows have no events.

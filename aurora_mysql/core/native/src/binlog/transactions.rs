@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::events::{DELETE_ROWS, Event, INCIDENT, TABLE_MAP, UPDATE_ROWS, WRITE_ROWS};
 use super::images::{Column, append_image};
+use super::released_keys::ReleasedKeys;
 use super::{Conversion, Failure};
 use crate::key;
 use crate::rows::RowSet;
@@ -88,15 +89,16 @@ fn restore(row: &[u8], old_values: &[u8]) -> Result<Vec<u8>, Failure> {
 
 impl TableRows<'_> {
     /// Appends the table's events. If MySQL can't store a value, this returns an incident instead.
-    pub fn encode(&self, events: &mut Vec<Event>) -> Result<Option<Event>, Failure> {
-        match self.append_events(events) {
+    /// If these rows are only a part of their transaction, `released` covers all parts.
+    pub fn encode(&self, events: &mut Vec<Event>, released: Option<&ReleasedKeys>) -> Result<Option<Event>, Failure> {
+        match self.append_events(events, released) {
             Err(Failure::Unfit) => Ok(Some((INCIDENT, self.table.incident.clone(), 0))),
             result => result.map(|()| None),
         }
     }
 
-    fn append_events(&self, events: &mut Vec<Event>) -> Result<(), Failure> {
-        let must_split = self.find_conflicts()?;
+    fn append_events(&self, events: &mut Vec<Event>, released: Option<&ReleasedKeys>) -> Result<(), Failure> {
+        let must_split = self.find_conflicts(released)?;
         let updates = |is_split: bool| {
             let is_wanted = |number: usize| must_split.contains(&number) == is_split;
             let numbers: Vec<_> = (0..self.updated.len()).filter(|&number| is_wanted(number)).collect();
@@ -135,24 +137,43 @@ impl TableRows<'_> {
         Ok(())
     }
 
+    /// Returns each update's old and new key in a unique index. A key is None if it has a NULL or doesn't change.
+    fn list_changed_keys(&self, normalize: &Conversion) -> Result<Vec<[Option<Vec<u8>>; 2]>, Failure> {
+        let compute_key = |row: &[u8]| {
+            let (mut values, mut key) = (Vec::new(), Vec::new());
+            normalize(row, &mut values)?;
+            Values(&values).for_each(|value| key::append_number_as(&mut key, None, value));
+            Ok::<_, Failure>(Some(key).filter(|_| !Values(&values).any(|value| value.is_null())))
+        };
+        let keys = self.updated.iter().map(|(old, new)| {
+            let (old, new) = (compute_key(old)?, compute_key(new)?);
+            Ok(if old == new { [None, None] } else { [old, new] })
+        });
+        keys.collect()
+    }
+
+    pub fn record_released_keys(&self, released: &mut ReleasedKeys) -> Result<(), Failure> {
+        for (index, normalize) in self.table.unique.iter().enumerate() {
+            for key in self.list_changed_keys(normalize)?.iter().flat_map(|[old, _]| old) {
+                released.insert((&self.table.table_map, index, key));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the numbers of the updates that may collide with a row that is updated later.
-    fn find_conflicts(&self) -> Result<HashSet<usize>, Failure> {
+    fn find_conflicts(&self, released: Option<&ReleasedKeys>) -> Result<HashSet<usize>, Failure> {
         let mut conflicts = HashSet::new();
-        if self.updated.is_empty() || self.updated.len() + self.inserted.len() < 2 {
+        if self.updated.is_empty() || (released.is_none() && self.updated.len() + self.inserted.len() < 2) {
             return Ok(conflicts);
         }
-        for normalize in &self.table.unique {
-            let compute_key = |row: &[u8]| {
-                let (mut values, mut key) = (Vec::new(), Vec::new());
-                normalize(row, &mut values)?;
-                Values(&values).for_each(|value| key::append_number_as(&mut key, None, value));
-                Ok::<_, Failure>(Some(key).filter(|_| !Values(&values).any(|value| value.is_null())))
+        for (index, normalize) in self.table.unique.iter().enumerate() {
+            let keys = self.list_changed_keys(normalize)?;
+            let own: HashSet<_> = keys.iter().flat_map(|[old, _]| old).collect();
+            let is_released = |key: &Vec<u8>| {
+                own.contains(key) || released.is_some_and(|all| all.may_contain((&self.table.table_map, index, key)))
             };
-            let keys = self.updated.iter().map(|(old, new)| Ok((compute_key(old)?, compute_key(new)?)));
-            let keys: Vec<_> = keys.collect::<Result<_, Failure>>()?;
-            let released: HashSet<_> =
-                keys.iter().filter(|(old, new)| old.is_some() && old != new).map(|it| &it.0).collect();
-            conflicts.extend((0..keys.len()).filter(|&number| released.contains(&keys[number].1)));
+            conflicts.extend((0..keys.len()).filter(|&number| keys[number][1].as_ref().is_some_and(is_released)));
         }
         for (number, (old, new)) in self.updated.iter().enumerate() {
             if self.table.arrays.iter().any(|&at| Values(old).nth(at) != Values(new).nth(at)) {

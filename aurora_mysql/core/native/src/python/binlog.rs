@@ -9,7 +9,8 @@ use pyo3::types::{PyBytes, PyString};
 use super::rows::{Projection, to_row_set};
 use crate::binlog::events::{self, Chunk, Event, Log, Origin, XID};
 use crate::binlog::images::{Column, append_image};
-use crate::binlog::transactions::{Change, Table, count_transactions, split};
+use crate::binlog::released_keys::ReleasedKeys;
+use crate::binlog::transactions::{Change, Table, TableRows, count_transactions, split};
 use crate::binlog::{Conversion, Failure};
 use crate::value::Values;
 
@@ -106,6 +107,39 @@ impl RowTransactions {
     }
 }
 
+impl RowTransactions {
+    fn split(&self) -> Result<Vec<Vec<TableRows<'_>>>, Failure> {
+        let mut transactions: Vec<_> = std::iter::repeat_with(Vec::new).take(self.__len__()).collect();
+        self.0.iter().try_for_each(|(table, changes)| split(table, changes, &mut transactions))?;
+        Ok(transactions)
+    }
+}
+
+#[pyclass]
+pub struct PartEncoder(ReleasedKeys);
+
+#[pymethods]
+impl PartEncoder {
+    #[new]
+    fn new() -> Self {
+        Self(ReleasedKeys::default())
+    }
+
+    fn record_released_keys(&mut self, part: &RowTransactions) -> PyResult<()> {
+        Ok(part.split()?.iter().flatten().try_for_each(|rows| rows.record_released_keys(&mut self.0))?)
+    }
+
+    fn encode(&self, part: &RowTransactions) -> PyResult<Vec<Event>> {
+        let mut events = Vec::new();
+        for rows in part.split()?.iter().flatten() {
+            if let Some(incident) = rows.encode(&mut events, Some(&self.0))? {
+                return Ok(vec![incident]);
+            }
+        }
+        Ok(events)
+    }
+}
+
 #[pyclass(frozen)]
 pub struct EventWriter {
     log: Mutex<Log>,
@@ -152,12 +186,14 @@ impl EventWriter {
         self.log.lock().unwrap().add_transaction(&events, Origin { time_us, server_id }, commit_time_us, is_ddl);
     }
 
+    fn add_gtid(&self, count: usize, body_bytes: usize, time_us: u64, server_id: u32) {
+        self.log.lock().unwrap().add_gtid((count, body_bytes), Origin { time_us, server_id }, time_us, false);
+    }
+
     fn add_rows(&self, rows: &RowTransactions, time_us: u64, server_id: u32) -> PyResult<()> {
-        let mut transactions: Vec<_> = std::iter::repeat_with(Vec::new).take(rows.__len__()).collect();
-        rows.0.iter().try_for_each(|(table, changes)| split(table, changes, &mut transactions))?;
-        for tables in transactions {
+        for tables in rows.split()? {
             let mut events = vec![self.begin.clone()];
-            let incident = tables.iter().find_map(|table| table.encode(&mut events).transpose()).transpose()?;
+            let incident = tables.iter().find_map(|table| table.encode(&mut events, None).transpose()).transpose()?;
             let mut log = self.log.lock().unwrap();
             match incident {
                 // The transaction is committed, and another attempt would fail too. Replicas stop at an incident.

@@ -53,7 +53,7 @@ mod _native {
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,
-        binlog::{EventWriter, RowEncoder, RowTransactions, frame_event},
+        binlog::{EventWriter, PartEncoder, RowEncoder, RowTransactions, frame_event},
         collation::{Collation, WeightTable},
         convert::register_zero_dates,
         core::Core,

@@ -105,7 +105,7 @@ def test_backtrack_restores_the_sign(server, session, commits):
     diff = RedoDiff(server.services.engine.catalog)
     diff.feed(commits[-1])
     (table,) = diff.tables.values()
-    assert repr(table.undo_change().upserts) == "[(1, 0.0, 0.0, 1, 1)]"
+    assert repr(next(table.list_undo_changes()).upserts) == "[(1, 0.0, 0.0, 1, 1)]"
 
 
 def test_replica_tells_rows_without_a_key_apart_by_sign(tmp_path):
