@@ -31,7 +31,8 @@ class LogTruncator:
     def collect(self, below_lsn: int, tail_below_lsn: int) -> None:
         """See :meth:`Volume.collect`."""
         volume = self._volume
-        limit = volume.peers.advance_truncation(min(below_lsn, volume.vdl + 1), self._options.hold_bytes)
+        # The record at the VDL stays. If only parts of an incomplete commit remained, recovery would find no VDL.
+        limit = volume.peers.advance_truncation(min(below_lsn, volume.vdl), self._options.hold_bytes)
         for writer in volume.writers():
             if writer.live:
                 try:
@@ -39,7 +40,7 @@ class LogTruncator:
                 except (OSError, CorruptRecordError) as error:
                     log.warning("copy %d: old segments can't be removed: %s", writer.id, error)
         if self._options.tail_copies and tail_below_lsn > limit:
-            self._trim_tail_copies(limit, min(tail_below_lsn, volume.vdl + 1))
+            self._trim_tail_copies(limit, min(tail_below_lsn, volume.vdl))
 
     def _trim_tail_copies(self, truncation_lsn: int, below_lsn: int) -> None:
         volume = self._volume
