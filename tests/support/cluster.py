@@ -253,11 +253,14 @@ class Cluster:
 
 def ask_supervisor(data_dir: Path, op: str, **arguments: Any) -> Any:
     """Send a request to the supervisor of `data_dir`, which is much cheaper than running a command."""
+    return ask_process(data_dir, "supervisor", op, 30, **arguments)
 
+
+def ask_process(data_dir: Path, name: str, op: str, timeout_s: float, /, **arguments: Any) -> Any:
     async def ask() -> Any:
-        port = json.loads((data_dir / "run" / "supervisor.json").read_text())["control_port"]
+        port = json.loads((data_dir / "run" / f"{name}.json").read_text())["control_port"]
         with closing(await ControlClient.connect(port, (data_dir / "run" / "token").read_text())) as client:
-            return await client.call(op, timeout_s=30, **arguments)
+            return await client.call(op, timeout_s=timeout_s, **arguments)
 
     return asyncio.run(ask())
 
