@@ -1,25 +1,124 @@
-"""Delays a new reader's clients until its row store has the writer's tables."""
+"""Fills a row store from a peer's file, and keeps a reader off the shared endpoints until that store is warm."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
+from collections.abc import Awaitable, Callable, Sequence
 
+from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.rowstore.warming import Activity
+from aurora_mysql.errors import StorageError
 from replicas.receiver import Receiver
+from replicas.store_transfer import Peer, copy_store, describe_failure
 
 log = logging.getLogger(__name__)
 
-_POLL_S = 0.02
+_POLL_S, _FILL_POLL_S = 0.02, 0.2
+#: A gateway may not know a peer yet that has only just started, so a broken connection is tried again.
+_ATTEMPTS, _RETRY_S = 2, 0.5
+#: If a copy is lost within this time, the peer's file may be damaged, and isn't copied again.
+_DISTRUST_S = 3600.0
+#: A serving reader leaves the shared endpoints when it has been colder than a peer for this long.
+_WITHDRAW_AFTER_S = 5.0
 
 
-async def wait_until_warm(engine: Engine, receiver: Receiver, timeout_s: float) -> None:
-    """Return when the row store is warm, after `timeout_s`, or when this instance follows no writer."""
-    warming, deadline_s = engine.row_store.warming, time.monotonic() + timeout_s
-    warming.update()
-    while not (warming.is_warm and receiver.knows_stored_tables) and not engine.is_writer and receiver.target[0]:
-        if time.monotonic() >= deadline_s:
-            log.warning("accepting clients although the row store is only %g%% warm", warming.percent)
-            return
-        await asyncio.sleep(_POLL_S)
+class WarmUp:
+    """Belongs to the event loop. `timeout_s` is the setting `warm_timeout_s`.
+
+    Attributes:
+        peers: the other instances that serve clients, with the best source for a copy first.
+        is_overdue: this reader stays off the shared endpoints beyond `timeout_s`, because it lacks large tables.
+    """
+
+    def __init__(self, engine: Engine, token: str, timeout_s: float) -> None:
+        self._engine, self._token, self._timeout_s = engine, token, timeout_s
+        self._warming = engine.row_store.warming
+        self.peers: Sequence[Peer] = ()
+        self.is_overdue = False
+        self._copied_at_s: dict[str, float] = {}
+        self._task: asyncio.Task[None] | None = None
+
+    def start(self) -> None:
+        """Fill the store now and whenever it loses its file. Call this when `peers` and the tables are known."""
+        self._task = self._task or asyncio.create_task(self._run(), name="warm-up")
+
+    async def stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.wait((self._task,))
+
+    async def _run(self) -> None:
+        while True:
+            await self._warming.needs_file.wait()
+            try:
+                await self._copy_from_peers()
+            except Exception:
+                log.exception("copying a row store failed unexpectedly")
+            self._warming.allow_large_loads()
+
+    async def _copy_from_peers(self) -> None:
+        attempts: dict[str, int] = {}
+        while await self._needs_copy() and (peer := self._choose_peer(attempts)) is not None:
+            await asyncio.sleep(_RETRY_S * attempts.get(peer.id, 0))
+            began_s = time.monotonic()
+            try:
+                await copy_store(self._engine.row_store, peer, self._token, self._engine.instance_id)
+            except (OSError, StorageError, StoreError) as error:
+                log.info("the row store of %s can't be copied: %s", peer.id, describe_failure(error))
+                attempts[peer.id] = attempts.get(peer.id, 0) + 1 if isinstance(error, ConnectionError) else _ATTEMPTS
+            else:
+                attempts[peer.id], self._copied_at_s[peer.id] = _ATTEMPTS, time.monotonic()
+                log.info("copied the row store of %s in %.1f s", peer.id, time.monotonic() - began_s)
+
+    async def _needs_copy(self) -> bool:
+        """Return True if the store lacks most rows of the large tables. A copy would replace those that it has."""
+        await self._engine.row_store.wait_until_caught_up()
+        stored_rows, missing_rows = self._warming.count_large_rows()
+        return missing_rows > stored_rows
+
+    def _choose_peer(self, attempts: dict[str, int]) -> Peer | None:
+        recent = {name for name, at_s in self._copied_at_s.items() if time.monotonic() < at_s + _DISTRUST_S}
+        peers = [one for one in self.peers if one.has_tables and one.id not in recent]
+        peer = min(peers, key=lambda one: attempts.get(one.id, 0), default=None)
+        return peer if peer is not None and attempts.get(peer.id, 0) < _ATTEMPTS else None
+
+    def _is_colder_than_peers(self) -> bool:
+        is_cold = self._warming.is_filling and not self._engine.is_writer
+        return is_cold and self._timeout_s > 0 and any(peer.has_tables for peer in self.peers)
+
+    async def wait_until_warm(self, receiver: Receiver, on_overdue: Callable[[], Awaitable[None]]) -> None:
+        """Return when this instance should join the shared endpoints.
+
+        DuckDB scans a large table for each lookup, so no timeout applies to those tables while a peer has them.
+        """
+        warming, deadline_s = self._warming, time.monotonic() + self._timeout_s
+        warming.update()
+        while not self._engine.is_writer:
+            is_late = time.monotonic() >= deadline_s
+            if self._is_colder_than_peers():
+                if is_late and not self.is_overdue:
+                    self.is_overdue = True
+                    await on_overdue()
+            elif (warming.is_warm and receiver.knows_stored_tables) or not receiver.target[0]:
+                break
+            elif warming.is_filling and warming.activity == Activity.BUILDING:
+                break  # no instance is faster, as after a restore
+            elif is_late:
+                log.warning("accepting clients although the row store is only %g%% warm", warming.percent)
+                break
+            await asyncio.sleep(_POLL_S)
+        self.is_overdue = False
+
+    async def wait_until_cold(self) -> None:
+        """Return when this reader should leave the shared endpoints, because it has to fill a new file."""
+        since_s = time.monotonic()
+        while True:
+            await asyncio.sleep(_FILL_POLL_S)
+            if not self._is_colder_than_peers():
+                since_s = time.monotonic()
+            elif time.monotonic() >= since_s + _WITHDRAW_AFTER_S:
+                self.is_overdue = True
+                return

@@ -59,6 +59,15 @@ class EngineOptions:
     commit_timeout_s: float = 10.0
     root_key: RootKey | None = None
 
+    def list_memory_shares(self) -> dict[str, int]:
+        """Return the memory limits by the names of their settings."""
+        return {
+            "row_store_bytes": self.row_store_bytes,
+            "memory_limit_bytes": self.memory_limit_bytes,
+            "uncommitted_rows_bytes": self.uncommitted_rows_bytes,
+            "plan_cache_bytes": self.plan_cache_bytes,
+        }
+
     @property
     def row_file_bytes(self) -> int:
         """The size limit of the row store's file: half of the disk cache, unless memory can hold more than that."""

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, get_args
 
+from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.monitoring.families import Family, Labels, counter, gauge, state_gauge
 from aurora_mysql.sql.context.statistics.statement_stats import KINDS, StatementTimes, kind_of
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
@@ -125,6 +126,14 @@ def collect_engine(engine: Engine) -> Sequence[Family]:
         gauge("block_cache_bytes", blocks.disk_bytes, "The part of the DuckDB file that is on this instance's disk."),
         counter("block_cache_fetched_bytes", blocks.fetched_bytes, "Bytes fetched from the chunk store."),
         gauge("row_store_warm_ratio", rows.warming.percent / 100, "Share of the rows in use that the row store has."),
+        state_gauge("row_store_state", "state", tuple(Activity), rows.warming.activity, "The row store's activity."),
+        Family(
+            "aurora_mysql_memory_share_bytes",
+            "gauge",
+            "The instance's memory limits, by their settings.",
+            ("setting",),
+            {(name,): size for name, size in engine.options.list_memory_shares().items()},
+        ),
         counter("deadlocks", locks.deadlocks, "Deadlocks: deadlocks detected and resolved."),
         counter("lock_waits", locks.waits, "BlockedTransactions: lock requests that had to wait."),
         counter("lock_timeouts", locks.timeouts, "Waits for a lock that ended with error 1205."),

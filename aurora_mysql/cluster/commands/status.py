@@ -117,6 +117,7 @@ def _format_instances(instances: Sequence[Mapping[str, Any]], addresses: Mapping
                 "LSN": str(item["applied_lsn"]),
                 "LAG": _format_ms(item["lag_ms"]),
                 "WARM": "" if item.get("warm_percent") is None else f"{item['warm_percent']:g}%",
+                "ROW STORE": "" if item.get("row_store") in (None, "ready") else item["row_store"],
             }
             for item in instances
         ]

@@ -179,6 +179,28 @@ class Fleet(FleetState):
             )
         return routing.Routes(writer, readers)
 
+    def list_remote_instances(self) -> list[dict[str, Any]]:
+        """Return the `peers` of an assignment that are on other machines, with the nearest first."""
+        own = self.node_dir.own_machine
+        found = [
+            (machine, item)
+            for machine in self.node_dir.roster.machines
+            if (peer := self.peers.get(machine.name)) is not None and peer.report is not None
+            for item in peer.report.instances
+            if item["state"] in ("available", "promoting")
+        ]
+        found.sort(key=lambda one: (one[0].region != own.region, one[0].zone != own.zone, one[1]["role"] == "writer"))
+        return [
+            {
+                "id": item["id"],
+                "port": self._link_port,
+                "machine": machine.name,
+                "is_writer": item["role"] == "writer",
+                "has_tables": item.get("has_tables", True),
+            }
+            for machine, item in found
+        ]
+
     def _find_remote_writer_target(self) -> routing.Target | None:
         writer = self.writer
         peer = None if writer is None else self.peers.get(writer.machine)

@@ -65,7 +65,14 @@ class Report:
         values = {field.name: getattr(self, field.name) for field in dataclasses.fields(self)}
         claim = {"term": self.claim.term, "machine": self.claim.machine}
         candidates = [
-            {"id": one.id, "lsn": one.lsn, "tier": one.tier, "lag_ms": one.lag_ms, "is_warm": one.is_warm}
+            {
+                "id": one.id,
+                "lsn": one.lsn,
+                "tier": one.tier,
+                "lag_ms": one.lag_ms,
+                "is_warm": one.is_warm,
+                "has_tables": one.has_tables,
+            }
             for one in self.candidates
         ]
         return {**values, "claim": claim, "candidates": candidates}
@@ -77,7 +84,14 @@ class Report:
         values.update({name: tuple(value) for name, value in values.items() if isinstance(value, list)})
         values["claim"] = LeaderTerm(document["claim"]["term"], document["claim"]["machine"])
         values["candidates"] = tuple(
-            Candidate(one["id"], one["lsn"], one["tier"], one.get("lag_ms", 0.0), one.get("is_warm", True))
+            Candidate(
+                one["id"],
+                one["lsn"],
+                one["tier"],
+                one.get("lag_ms", 0.0),
+                one.get("is_warm", True),
+                one.get("has_tables", True),
+            )
             for one in document["candidates"]
         )
         return cls(**values)

@@ -44,6 +44,7 @@ from replicas.lag import LagMeter
 from replicas.rebuild import RebuildCheck
 from replicas.receiver import Receiver
 from replicas.unusable import mark_unusable
+from replicas.warm_up import WarmUp
 
 log = logging.getLogger(__name__)
 
@@ -96,6 +97,7 @@ class InstanceContext:
         self.garbage_collector = GarbageCollector()
         self.disk_faults = FaultInjector()
         self.receiver: Receiver | None = None
+        self.warm_up: WarmUp | None = None
         self.replication: Replication | None = None
         self.query_logs: QueryLogs | None = None
         self.cipher = redo_cipher(root, self.state.cluster_id)
@@ -110,7 +112,7 @@ class InstanceContext:
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
         self._status = "starting"
-        #: False until this instance has every commit that an earlier process may have served.
+        #: False until this instance has every commit that an earlier process may have served, and while it is cold.
         self.accepts_clients = False
         self._engine: Engine | None = None
         self._server: SqlServer | None = None
@@ -146,6 +148,20 @@ class InstanceContext:
         if self._server is None:
             raise ControlError(f"{self.spec.id} is starting")
         return self._server
+
+    def report_caches(self) -> dict[str, object]:
+        """Return the part of the instance's status that describes its memory and its row store."""
+        if self._engine is None or self.warm_up is None:
+            return {"warm_percent": 0.0, "is_warm": False}
+        warming = self._engine.row_store.warming
+        return {
+            "memory": self._engine.options.list_memory_shares(),
+            "warm_percent": warming.percent,
+            "is_warm": warming.is_warm and not self._engine.column_store.file.should_hydrate,
+            "row_store": warming.activity.value,
+            "has_tables": warming.has_tables,
+            "is_overdue": self.warm_up.is_overdue,
+        }
 
     async def data_bytes(self) -> int:
         """Return the bytes in use in this instance's database file."""

@@ -36,14 +36,19 @@ class CustomListeners:
         """
         instance = self._instance
         async with self._lock:
-            if not instance.accepts_clients or instance.status == "stopping":
+            if instance.status == "stopping" or (warm_up := instance.warm_up) is None:
                 return
+            if not (instance.accepts_clients or warm_up.is_overdue):
+                return
+            # A cold instance serves only the endpoints that have no warm member.
+            warm_peers = [] if instance.accepts_clients else [peer for peer in warm_up.peers if peer.has_tables]
             wanted = {
                 (endpoint["host"], endpoint["port"]): postgresql.create_protocol
                 if postgresql and "protocol" in endpoint
                 else None
                 for endpoint in self._endpoints
                 if is_member(endpoint, instance.spec.id, is_writer=instance.is_writer)
+                and not any(is_member(endpoint, peer.id, is_writer=peer.is_writer) for peer in warm_peers)
             }
             for address in self._listening - wanted.keys():
                 await instance.server.remove_listener(*address)

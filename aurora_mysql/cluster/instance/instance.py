@@ -9,6 +9,7 @@ import os
 import random
 import signal
 import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -16,11 +17,10 @@ from setproctitle import getproctitle, setproctitle
 
 from aurora_mysql.cluster.instance import malloc_tuning
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
+from aurora_mysql.cluster.instance.client_access import ClientAccess
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
 from aurora_mysql.cluster.instance.context import EXIT_FAILED, EXIT_FENCED, InstanceContext
-from aurora_mysql.cluster.instance.custom_endpoints import CustomListeners
 from aurora_mysql.cluster.instance.damaged_file import DamageWatch
-from aurora_mysql.cluster.instance.endpoints import EndpointListeners
 from aurora_mysql.cluster.instance.engine_options import build_engine_options
 from aurora_mysql.cluster.instance.full_disk import DiskSpaceReclaimer
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
@@ -64,11 +64,10 @@ from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM
 from aurora_mysql.storage.volume.reader import VolumeReader
 from aurora_mysql.util.threads import ThreadPool
 from replicas.bootstrap import open_engine
-from replicas.catch_up import wait_until_caught_up
 from replicas.checked_file import CheckedFile
 from replicas.checkpointer import Checkpointer
 from replicas.receiver import Receiver
-from replicas.warm_up import wait_until_warm
+from replicas.warm_up import WarmUp
 
 log = logging.getLogger(__name__)
 
@@ -100,15 +99,13 @@ class Instance(InstanceContext):
         self._read_server: ReadServer | None = None
         self._parameters: GroupParameters | None = None
         self._backtrack_runner = BacktrackRunner(self, self._role)
-        self._assigned_endpoints = {"cluster": False, "reader": False}
-        self._follows_upgrade = self._is_listening = False
+        self._follows_upgrade = False
         self._processes = ProcessList()
         self._executor: Executor | None = None
         self._scheduler: EventScheduler | None = None
-        self._endpoints = EndpointListeners(config, self.state)
-        self._custom_endpoints = CustomListeners(self)
         self._stopping = asyncio.Event()
         self._role_lock = asyncio.Lock()
+        self._access = ClientAccess(self, self._role_lock, self._stopping)
         token = directory.token()
         self._control = ControlServer(self._handle, token)
         self._heartbeat = HeartbeatSender(instance_id, token, self._report_to_supervisor, self.stall_detector)
@@ -152,42 +149,14 @@ class Instance(InstanceContext):
     async def _serve_until_stopped(self) -> None:
         """Accept clients as soon as this instance has caught up, and return when a stop is requested."""
         stopped = asyncio.create_task(self._stopping.wait())
-        caught_up = asyncio.create_task(self._wait_until_caught_up())
+        serving = asyncio.create_task(self._access.run())
         try:
-            await asyncio.wait((stopped, caught_up), return_when=asyncio.FIRST_COMPLETED)
-            if not stopped.done():
-                await caught_up
-                async with self._role_lock:
-                    await self._accept_clients()
-                await stopped
+            await asyncio.wait((stopped, serving), return_when=asyncio.FIRST_COMPLETED)
+            if serving.done():
+                await serving
         finally:
             stopped.cancel()
-            caught_up.cancel()
-
-    async def _wait_until_caught_up(self) -> None:
-        assert self.receiver is not None
-        settled_vdl = self.volume_reader.recoverable_vdl
-        await wait_until_caught_up(self.engine, self.receiver, settled_vdl, self.config.writer_wait_s)
-        self.engine.row_store.mark_current()
-        async with self._role_lock:
-            await self._listen_on_own_address()
-        await wait_until_warm(self.engine, self.receiver, self.config.warm_timeout_s)
-
-    async def _listen_on_own_address(self) -> None:
-        """Serve the clients that ask for this instance, even while it is cold. The caller holds the role lock."""
-        if not self._is_listening and not self._stopping.is_set():
-            await self.server.add_listener(self.spec.host, self.spec.port)
-            self._is_listening = True
-
-    async def _accept_clients(self) -> None:
-        """Listen on this instance's address and on the endpoints assigned so far. The caller holds the role lock."""
-        if self.accepts_clients:
-            return
-        await self._listen_on_own_address()
-        self.accepts_clients = True
-        await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
-        await self._custom_endpoints.update(self._postgresql)
-        log.info("available at LSN %d on %s:%d", self.engine.visible_lsn, self.spec.host, self.spec.port)
+            serving.cancel()
 
     async def _run_ticks(self) -> None:
         while True:
@@ -236,14 +205,14 @@ class Instance(InstanceContext):
             checkpoints=self.checkpoints,
             first_lsn=first_lsn,
             hydrate_above_bytes=config.hydrate_above_bytes,
-            redo=RedoSource(self.state.cluster_id, reader.read),
+            redo=RedoSource(self.state.cluster_id, reader.read, has_peers=True),
             vdl=known_vdl,
             read_archive=lambda lsn: self._read_redo(lsn, vdl),
         )
         engine.on_failure = self._on_engine_failure
         if engine.failure is not None:
             self._on_engine_failure(engine.failure)
-        self._engine = engine
+        self._engine, self.warm_up = engine, WarmUp(engine, self.directory.token(), config.warm_timeout_s)
         assert isinstance(engine.column_store.file, CheckedFile)
         self._damage_watch = DamageWatch(engine.column_store.file, self._verify_repair, self._on_engine_failure)
         self._checkpointer = Checkpointer(engine, self.checkpoints)
@@ -267,7 +236,9 @@ class Instance(InstanceContext):
         await asyncio.to_thread(self.checkpoints.location.refresh)
         buckets = config.build_bucket_access(self.checkpoints.location.backend)
         self.managed.watch(S3_ACCESS, lambda settings: setattr(services, "buckets", apply_s3_access(buckets, settings)))
-        services.read_offloader = ReadOffloadClient(self.directory.token(), self._read_ports)
+        services.read_offloader = ReadOffloadClient(
+            self.directory.token(), lambda: self._routing.list_read_ports(self._role.stream)
+        )
         self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
         executor = self._executor = Executor(services)
         self._scheduler = EventScheduler(executor)
@@ -276,11 +247,11 @@ class Instance(InstanceContext):
         self._parameters = GroupParameters(self._server, self.query_logs, self.spec.id)
         self.managed.watch("parameters", self._parameters.apply)
         follow_security_groups(self.managed, self._server.firewall)
-        self._custom_endpoints.follow_settings()
+        self._access.custom_endpoints.follow_settings()
         self._server.on_waking = self._confirm_writer_role
         self._server.follows_upgrade = lambda: self._follows_upgrade
         watch_iam_settings(self)
-        self._postgresql = None if postgresql is None else postgresql.start(self, executor)
+        self._postgresql = self._access.postgresql = None if postgresql is None else postgresql.start(self, executor)
         await self._routing.start(self._postgresql)
         self.garbage_collector.start()  # collects once, so do it before clients connect
         self._status = "available"
@@ -288,11 +259,6 @@ class Instance(InstanceContext):
 
     def _new_view(self) -> InstanceView:
         return InstanceView(self, self._role, self._multi_node, self._backtrack_runner)
-
-    def _read_ports(self) -> dict[str, int]:
-        """Return the read offload port of each connected reader, by instance id."""
-        followers = [] if self._role.stream is None else self._role.stream.followers.values()
-        return {follower.id: follower.read_port for follower in followers if follower.read_port}
 
     async def _stop(self) -> None:
         """Drain, close sessions, checkpoint, close the volume."""
@@ -304,6 +270,7 @@ class Instance(InstanceContext):
             if self._server is not None:
                 await self._server.drain(self.config.drain_timeout_s)
                 await self._server.stop(1.0)
+            await self._routing.stop_copies()
             if self.receiver is not None:
                 await self.receiver.stop()
             if self._read_server is not None:
@@ -351,10 +318,7 @@ class Instance(InstanceContext):
             "checkpoint_wanted": any(
                 part is not None and part.wants_checkpoint for part in (volume, self._role.space_reclaimer)
             ),
-            "warm_percent": 0.0 if engine is None else engine.row_store.warming.percent,
-            "is_warm": engine is not None
-            and engine.row_store.warming.is_warm
-            and not engine.column_store.file.should_hydrate,
+            **self.report_caches(),
             "checkpoint_rank": 0 if self._checkpointer is None else self._checkpointer.rank,
             # Gateways and routers send clients as soon as they learn this port.
             **({"passed_port": self._routing.port} if self.accepts_clients else {}),
@@ -391,7 +355,7 @@ class Instance(InstanceContext):
             return self._metrics.measure()
         if op == RELOAD:
             await self.managed.reload()
-            await self._custom_endpoints.update(self._postgresql)
+            await self._access.custom_endpoints.update(self._postgresql)
             return True
         if op == "pending_parameters":
             return [] if self._parameters is None else self._parameters.pending
@@ -445,10 +409,11 @@ class Instance(InstanceContext):
 
     async def _promote(self, min_epoch: int) -> dict[str, Any]:
         engine, receiver = self.engine, self.receiver
-        if receiver is None or self._stopping.is_set():
+        if receiver is None or self.warm_up is None or self._stopping.is_set():
             raise ControlError("not ready")
         if not engine.is_writer:
             self._status = "promoting"
+            self.warm_up.start()
             await self._routing.commit_mark.replace(_WRITER_CHECK_INTERVAL_S)
             try:
                 self._role.term = await WriterTerm.begin(self, receiver, min_epoch=min_epoch)
@@ -465,7 +430,7 @@ class Instance(InstanceContext):
             self._confirm_writer_role()
             self._routing.commit_mark.publish()
             try:
-                await self._accept_clients()
+                await self._access.accept()
             except (OSError, ControlError) as error:
                 log.error("the volume is open, but this instance can't listen for clients: %s", error)
                 self._exit_now(EXIT_FAILED)
@@ -494,9 +459,10 @@ class Instance(InstanceContext):
         instances: list[str],
         regions: dict[str, str] | None = None,
         health: dict[str, Any] | None = None,
+        peers: Sequence[Mapping[str, Any]] = (),
         **unknown_arguments: Any,
     ) -> bool:
-        """Apply the supervisor's assignment: the endpoints to listen on and the writer to follow.
+        """Apply the supervisor's assignment: the endpoints to listen on, the writer to follow, and the peers.
 
         The parameter names are part of the control protocol. In a multi-machine cluster, `regions` has each instance's
         region, and `health` has the states of the machines and of etcd for the metrics.
@@ -504,10 +470,8 @@ class Instance(InstanceContext):
         self.members, self._multi_node.health = instances, health
         if regions is not None:
             await self._multi_node.assign(regions, "" if writer is None else writer.get("machine", ""), self._role.term)
-        self._assigned_endpoints = {"cluster": cluster_endpoint, "reader": reader_endpoint}
-        if self.accepts_clients:
-            await self._endpoints.listen(self.server, self._postgresql, **self._assigned_endpoints)
-            await self._custom_endpoints.update(self._postgresql)
+        self._routing.set_peers(peers)
+        await self._access.assign(cluster=cluster_endpoint, reader=reader_endpoint)
         if self._server is not None:
             self._routing.set_writer(writer)
         if self.receiver is not None and not self.is_writer:

@@ -1,7 +1,8 @@
 """Accept sessions whose client is connected to another process.
 
 A gateway proxies the clients of another machine's endpoints, and routers and forwarding readers open links. Each
-connection begins with a JSON header line that has the cluster's token and identifies the client.
+connection begins with a JSON header line that has the cluster's token and identifies the client. Other instances ask
+for the row store in the same way.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
 from aurora_mysql.session.routing import link_protocol
 from aurora_mysql.session.routing.link_connection import LinkConnection
 from aurora_mysql.session.routing.read_policy import ReadPolicy
+from replicas.store_transfer import LINK, StoreSender
 
 log = logging.getLogger(__name__)
 
@@ -29,11 +31,15 @@ Endpoints = Mapping[str, tuple[str, int]]
 
 
 async def listen_for_proxied(
-    server: SqlServer, endpoints: Endpoints, policy: ReadPolicy, postgresql: PostgresqlEndpoint | None = None
+    server: SqlServer,
+    endpoints: Endpoints,
+    policy: ReadPolicy,
+    postgresql: PostgresqlEndpoint | None = None,
+    sender: StoreSender | None = None,
 ) -> asyncio.Server:
     """Listen for proxied clients on a free loopback port."""
     return await server.loop.create_server(
-        lambda: _HeaderProtocol(server, endpoints, policy, postgresql), "127.0.0.1", 0, backlog=BACKLOG
+        lambda: _HeaderProtocol(server, endpoints, policy, postgresql, sender), "127.0.0.1", 0, backlog=BACKLOG
     )
 
 
@@ -41,11 +47,16 @@ class _HeaderProtocol(asyncio.Protocol):
     """Reads the header line, and passes any further bytes to the session's protocol."""
 
     def __init__(
-        self, server: SqlServer, endpoints: Endpoints, policy: ReadPolicy, postgresql: PostgresqlEndpoint | None
+        self,
+        server: SqlServer,
+        endpoints: Endpoints,
+        policy: ReadPolicy,
+        postgresql: PostgresqlEndpoint | None,
+        sender: StoreSender | None,
     ) -> None:
         self._server, self._endpoints, self._policy = server, endpoints, policy
         self._token = server.settings.cluster_token.encode()
-        self._postgresql = postgresql
+        self._postgresql, self._sender = postgresql, sender
         self._line = b""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -62,6 +73,9 @@ class _HeaderProtocol(asyncio.Protocol):
             header = json.loads(line[:_MAX_HEADER_BYTES])
             if not hmac.compare_digest(str(header["token"]).encode(), self._token):
                 raise ValueError("wrong cluster token")
+            if header.get("link") == LINK and self._sender is not None:
+                self._sender.accept(self._transport, header)
+                return
             if header["to"] == "writer" and not self._server.services.engine.is_writer:
                 raise ValueError("this instance is not the writer")
             host, port = header.get("listener") or self._endpoints[header["to"]]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import fields
 from typing import Any
 
 from aurora_mysql.cluster.instance.commit_mark import CommitMark
@@ -12,10 +13,12 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
 from aurora_mysql.cluster.state.config import connect_address
+from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.routing.forwarder import STATUS_VARIABLES, Forwarder
 from aurora_mysql.session.routing.read_policy import ReadPolicy
 from aurora_mysql.session.routing.routes import Target
+from replicas.store_transfer import Peer, StoreSender
 
 
 class InstanceRouting:
@@ -25,6 +28,7 @@ class InstanceRouting:
         self._instance = instance
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
+        self._sender: StoreSender | None = None
         self.port = 0
         self.commit_mark: CommitMark
 
@@ -45,8 +49,29 @@ class InstanceRouting:
             "writer": (connect_address(config.host), state.port),
             "reader": (connect_address(config.reader_host), state.reader_port),
         }
-        self._listener = await listen_for_proxied(server, endpoints, policy, postgresql)
+        self._sender = StoreSender(instance.engine.row_store)
+        self._listener = await listen_for_proxied(server, endpoints, policy, postgresql, self._sender)
         self.port = self._listener.sockets[0].getsockname()[1]
+
+    async def stop_copies(self) -> None:
+        """End the transfers of row stores to and from this instance."""
+        for side in (self._sender, self._instance.warm_up):
+            if side is not None:
+                await side.stop()
+
+    def set_peers(self, peers: Sequence[Mapping[str, Any]]) -> None:
+        """Apply the `peers` of the supervisor's assignment."""
+        instance = self._instance
+        if instance.warm_up is not None:
+            others = [one for one in peers if one["id"] != instance.spec.id]
+            instance.warm_up.peers = [Peer(*(one[field.name] for field in fields(Peer))) for one in others]
+
+    def list_read_ports(self, stream: RedoStreamServer | None) -> dict[str, int]:
+        """Return the read offload port of each connected reader that serves clients, by instance id."""
+        if stream is None or self._instance.warm_up is None:
+            return {}
+        serving = {peer.id for peer in self._instance.warm_up.peers}
+        return {name: one.read_port for name, one in stream.followers.items() if one.read_port and name in serving}
 
     def set_writer(self, writer: dict[str, Any] | None) -> None:
         """Apply the `writer` of the supervisor's assignment. A supervisor of an older release sends no link port."""

@@ -23,6 +23,8 @@ class Candidate:
     tier: int
     lag_ms: float = 0.0
     is_warm: bool = True
+    #: False while its row store lacks large tables, which is much worse than a catch-up or an index build.
+    has_tables: bool = True
 
 
 def choose_writer(candidates: Sequence[Candidate]) -> str | None:
@@ -35,7 +37,7 @@ def choose_writer(candidates: Sequence[Candidate]) -> str | None:
         return None
     newest = max(candidates, key=lambda c: (c.lsn, -c.lag_ms))
     current = (c for c in candidates if not _lags_badly(c, newest))
-    return min(current, key=lambda c: (c.tier, not c.is_warm, -c.lsn, c.id)).id
+    return min(current, key=lambda c: (c.tier, not c.has_tables, not c.is_warm, -c.lsn, c.id)).id
 
 
 def is_target_warm(candidates: Sequence[Candidate], target: str | None) -> bool:

@@ -84,6 +84,16 @@ class InstanceHandle:
         return bool(self.heartbeat.get("is_warm", True))
 
     @property
+    def has_tables(self) -> bool:
+        """True unless its row store lacks large tables. An instance of an earlier release has DuckDB's indexes."""
+        return bool(self.heartbeat.get("has_tables", True))
+
+    @property
+    def is_overdue(self) -> bool:
+        """True if it is healthy, but serves only once its row store is filled, which may take hours."""
+        return self.available and bool(self.heartbeat.get("is_overdue"))
+
+    @property
     def checkpoint_rank(self) -> int:
         """See `Checkpointer.rank`. A reader that lags badly would publish nothing new."""
         if not self.is_writer and (self.heartbeat.get("lag_ms") or 0) > _MAX_CHECKPOINT_LAG_MS:
@@ -118,7 +128,7 @@ class InstanceHandle:
 
     def candidate(self) -> Candidate:
         lsn, lag_ms = int(self.heartbeat.get("visible_lsn", 0)), self.heartbeat.get("lag_ms") or 0.0
-        return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm)
+        return Candidate(self.id, lsn, self.spec.tier, lag_ms, self.is_warm, self.has_tables)
 
     def record_heartbeat(self, heartbeat: dict[str, Any]) -> None:
         if self.process is None or heartbeat.get("pid") != self.process.pid:
@@ -221,6 +231,9 @@ class InstanceHandle:
             # An instance that is starting has nothing to load until it has heard from the writer.
             "warm_percent": self.heartbeat.get("warm_percent") if self.is_serving or not self.is_warm else 0.0,
             "is_warm": self.is_warm and self.is_serving,
+            "row_store": self.heartbeat.get("row_store"),
+            "has_tables": self.has_tables,
+            "memory": self.heartbeat.get("memory"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,
             "modes": self.heartbeat.get("modes", []) if self.is_writer else [],
             "tier": self.spec.tier,

@@ -186,7 +186,7 @@ class InstanceRequests:
                 await self._ask_reader_to_exit(member)
         await self._wait_for_exit(member)
         timeout_s = _RESTART_TIMEOUT_S + supervisor.config.warm_timeout_s
-        if not await _wait_until(lambda: member.is_serving or member.stopping, timeout_s):
+        if not await _wait_until(lambda: member.is_serving or member.is_overdue or member.stopping, timeout_s):
             raise ControlError(f"{id} has not come back: see {supervisor.directory.log(id)}")
         return {"id": id}
 

@@ -195,7 +195,7 @@ class Supervisor(InstanceGroup):
             await self.fleet.reconciler.reconcile(self.fail_over)
         if self.writer() is None and now_s >= self._retry_election_s:
             await self._elect(now_s)
-        all_serve = all(m.available and m.is_serving for m in self.members.values())
+        all_serve = all((m.available and m.is_serving) or m.is_overdue for m in self.members.values())
         is_assigned = await self.assign()
         has_writer = self.writer() is not None or (self.fleet is not None and self.fleet.writer is not None)
         is_complete = is_assigned and has_writer and all_serve
@@ -353,6 +353,7 @@ class Supervisor(InstanceGroup):
             routes = self.fleet.routes()
             all_applied = await self.fleet.route(routes)  # first, so that the gateway releases the endpoints
             common, remote_readers = self.fleet.assignment(routes), [instance for _, instance in routes.readers]
+        common["peers"] = self._list_peers()
         if writer is not None:
             common["writer"] = {
                 "id": writer.id,
@@ -388,6 +389,15 @@ class Supervisor(InstanceGroup):
                 log.warning("%s failed to apply its endpoint assignment: %s", member.id, error)
             all_applied &= member.assigned == assignment
         return all_applied
+
+    def _list_peers(self) -> list[dict[str, Any]]:
+        """Return the instances that serve clients: the nearest first, and among those the writer last."""
+        local = [
+            {"id": m.id, "port": target.port, "machine": "", "is_writer": m.is_writer, "has_tables": m.has_tables}
+            for m in sorted(self.members.values(), key=lambda m: m.is_writer)
+            if (target := m.link_target) is not None
+        ]
+        return local if self.fleet is None else local + self.fleet.list_remote_instances()
 
     async def _await_while_responsive(self, member: InstanceHandle, call: Coroutine[Any, Any, Any]) -> bool:
         """Await `call`, but return False if the member's event loop stalls, so that the next tick can kill it.

@@ -24,6 +24,8 @@ from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 
 #: The time that a restarted process gets to serve again.
 RESTART_TIMEOUT_S = 300.0
+#: The command waits this long for one process, because a reader may have to build its row store.
+_BUILD_TIMEOUT_S = 86_400.0
 _POLL_S = 0.05
 
 
@@ -82,7 +84,7 @@ class RollingUpgrade:
                 else await self._find_health_problems()
             )
 
-        await _wait_until_clear(find_problems)
+        await _wait_until_clear(find_problems, lambda: any(one.is_overdue for one in supervisor.members.values()))
         return True
 
     def _choose_successor(self) -> str | None:
@@ -133,9 +135,13 @@ class RollingUpgrade:
         return ", ".join(problems)
 
 
-async def _wait_until_clear(find_problems: Callable[[], Awaitable[str]]) -> None:
+async def _wait_until_clear(
+    find_problems: Callable[[], Awaitable[str]], is_building: Callable[[], bool] = lambda: False
+) -> None:
     deadline_s = time.monotonic() + RESTART_TIMEOUT_S
     while problems := await find_problems():
+        if is_building():
+            deadline_s = time.monotonic() + RESTART_TIMEOUT_S
         if time.monotonic() > deadline_s:
             raise ControlError(f"the upgrade was aborted: {problems}")
         await asyncio.sleep(_POLL_S)
@@ -153,5 +159,5 @@ def upgrade(ask: Callable[..., Any], output: Callable[[str], None]) -> None:
             names = ask("upgrade_plan")
     output("supervisor restarted")
     for name in names:
-        ask("renew", timeout_s=3 * RESTART_TIMEOUT_S, name=name)
+        ask("renew", timeout_s=_BUILD_TIMEOUT_S, name=name)
         output(f"{name} restarted")

@@ -1,6 +1,7 @@
-"""Brings the tables that the previous process has saved up to date, once their history is proved to be the volume's.
+"""Brings saved tables up to date, once their history is proved to be the volume's.
 
-The commits up to DuckDB's LSN are read from the volume. Later ones pass through the engine anyway, and wait here.
+The commits that the engine had at the start are read from the volume. Later ones pass through the engine anyway, and
+wait here. If those take too much memory, they are dropped and read from the volume too.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 
+from aurora_mysql.engine.rowstore.load_policy import must_stay
 from aurora_mysql.engine.rowstore.redefinition import plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import SavedState
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -21,10 +23,11 @@ from aurora_mysql.errors import QuorumLostError, StorageError
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.header import StoredRecord, find_first_lsn
 from aurora_mysql.redo.record import Commit
+from aurora_mysql.redo.spilled_changes import measure_change
 
-#: The commits that wait for the catch-up may have this many rows.
-_MAX_WAITING_ROWS = 1_000_000
-#: A table that lacks more rows than it has, and than this, is loaded again instead.
+#: The memory of the commits that wait for the catch-up, and that of a commit apart from its rows.
+_MAX_WAITING_BYTES, _COMMIT_BYTES = 64 << 20, 500
+#: A table that lacks more rows than it has, and than this, is loaded again instead, unless it must stay in the store.
 _MIN_RELOAD_ROWS = 200_000
 _QUORUM_RETRY_S = 0.2
 #: A worker thread decodes up to this many records or bytes at a time.
@@ -33,10 +36,14 @@ _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
 
 @dataclass(frozen=True, slots=True)
 class RedoSource:
-    """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs."""
+    """The volume that an engine follows. `read` blocks, and yields the existing records between two LSNs.
+
+    With `has_peers`, a store without a file loads large tables only after `Warming.allow_large_loads`.
+    """
 
     volume_id: str
     read: Callable[[int, int], Iterator[StoredRecord]]
+    has_peers: bool = False
 
 
 @dataclass(slots=True)
@@ -53,6 +60,7 @@ class CatchUp:
         self, saved: SavedState, redo: RedoSource, position: tuple[int, int], file: StoreFile, workers: Workers
     ) -> None:
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
+        self._file = file
         self._is_proved = position == (saved.lsn, saved.commit_time_us)
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
@@ -61,16 +69,28 @@ class CatchUp:
         self.storage_names = {one.layout.table.storage_name for one in saved.tables}
         #: The names of the tables that the catch-up has given up.
         self.lost: list[tuple[str, str]] = []
-        self._waiting: deque[Commit] = deque()
-        self._waiting_rows, self._last_lsn, self._is_current = 0, position[0], False
+        needed = [one.next_lsn for one in saved.tables] + ([] if self._is_proved else [saved.lsn])
+        #: The commits from `_next_lsn` on are missing. Those from `_first_live_lsn` on are waiting, with their sizes.
+        self._first_lsn = self._next_lsn = min(needed, default=self._first_live_lsn)
+        self._waiting: deque[tuple[Commit, int]] = deque()
+        self._waiting_bytes, self._last_lsn, self._is_current = 0, position[0], False
         self._changed = asyncio.Event()
+
+    def measure_share(self) -> float:
+        """Return the share of the redo that has been applied."""
+        return (self._next_lsn - self._first_lsn) / max(self._last_lsn + 1 - self._first_lsn, 1)
 
     def add(self, commit: Commit) -> None:
         """Take a commit that the engine has installed."""
-        self._waiting_rows += _weigh(commit)
         self._last_lsn = commit.lsn
-        if self._waiting_rows <= _MAX_WAITING_ROWS:
-            self._waiting.append(commit)
+        if commit.lsn < self._next_lsn:
+            return  # DuckDB is further behind than the saved tables
+        size_bytes = _COMMIT_BYTES + sum(map(measure_change, commit.changes))
+        if self._waiting and self._waiting_bytes + size_bytes > _MAX_WAITING_BYTES:
+            self._first_live_lsn, self._waiting_bytes = self._waiting[-1][0].lsn + 1, 0
+            self._waiting.clear()
+        self._waiting.append((commit, size_bytes))
+        self._waiting_bytes += size_bytes
         self.wake()
 
     def mark_current(self) -> None:
@@ -87,12 +107,11 @@ class CatchUp:
         Raises:
             StorageError: if the history differs, or the redo is gone or can't be read.
         """
-        await self._replay_volume()
         while True:
             self._changed.clear()
-            if self._waiting_rows > _MAX_WAITING_ROWS:
-                raise StorageError("commits arrive faster than it catches up")
-            if self._waiting:
+            if self._next_lsn < self._first_live_lsn:
+                await self._replay_volume()
+            elif self._waiting:
                 await self._apply(self._take_waiting())
             elif any(not one.copy.is_idle for one in self._tables.values()):
                 await self._apply(())
@@ -111,27 +130,23 @@ class CatchUp:
             self.lost.append(_get_name(one.copy))
             one.copy.drop()
 
-    def _take_waiting(self) -> Iterator[Commit]:
-        for _ in range(min(len(self._waiting), _BATCH_RECORDS)):
-            commit = self._waiting.popleft()
-            if self._waiting_rows <= _MAX_WAITING_ROWS:
-                self._waiting_rows -= _weigh(commit)
-            yield commit
+    def _take_waiting(self) -> list[Commit]:
+        taken = [self._waiting.popleft() for _ in range(min(len(self._waiting), _BATCH_RECORDS))]
+        self._waiting_bytes -= sum([size_bytes for _, size_bytes in taken])
+        return [commit for commit, _ in taken]
 
     async def _replay_volume(self) -> None:
-        needed = [one.next_lsn for one in self._tables.values()] + ([] if self._is_proved else [self._saved.lsn])
-        first_lsn = min(needed, default=self._first_live_lsn)
-        while first_lsn < self._first_live_lsn:
-            batches = self._read_commits(first_lsn, self._first_live_lsn - 1)
-            try:
-                while self._tables and (commits := await self._workers.run(next, batches, None)) is not None:
-                    await self._apply(commits)
-                    first_lsn = commits[-1].lsn + 1 if commits else first_lsn
-                return
-            except QuorumLostError:
-                if self._is_current:
-                    raise  # clients are waiting, and DuckDB has the tables
-                await asyncio.sleep(_QUORUM_RETRY_S)  # the other machines may still be starting
+        end_lsn = self._first_live_lsn
+        batches = self._read_commits(self._next_lsn, end_lsn - 1)
+        try:
+            while (commits := await self._workers.run(next, batches, None)) is not None:
+                await self._apply(commits)
+            self._next_lsn = end_lsn
+        except QuorumLostError:
+            # The other machines may still be starting. Clients don't wait for tables that are quick to load again.
+            if self._is_current and not any(map(_must_stay, self._tables.values())):
+                raise
+            await asyncio.sleep(_QUORUM_RETRY_S)
 
     def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
         """Yield the commits that end between two LSNs, in batches."""
@@ -164,11 +179,14 @@ class CatchUp:
             if commit.lsn >= self._saved.lsn and not self._is_proved:
                 raise StorageError(f"its commit at LSN {self._saved.lsn} is not in the volume's history")
             self._pass_on(commit)
+            self._next_lsn = commit.lsn + 1
             if loop.time() > until_s:
                 await asyncio.sleep(0)
                 until_s = loop.time() + SLICE_S
         for one in list(self._tables.values()):
             await one.copy.wait_until_idle()
+        if not self._file.schedule_flush():
+            await self._file.wait_for_flush()
 
     def _pass_on(self, commit: Commit) -> None:
         if commit.schema is not None:
@@ -182,7 +200,7 @@ class CatchUp:
             if found is None or commit.lsn < found.next_lsn or found.copy.is_dropped:
                 continue
             rows, found.spare_rows = rows + count_rows(change), found.spare_rows - count_rows(change)
-            if found.spare_rows < 0:
+            if found.spare_rows < 0 and not _must_stay(found):
                 found.copy.drop()
             else:
                 found.copy.add_change(commit.lsn, change, commit.lsn, rows)
@@ -197,8 +215,8 @@ class CatchUp:
             self._tables[redefinition.layout.table.id] = one
 
 
-def _weigh(commit: Commit) -> int:
-    return max(sum(map(count_rows, commit.changes)), 1)
+def _must_stay(table: _Behind) -> bool:
+    return must_stay(table.copy.last_layout.table, table.copy.rows)
 
 
 def _get_name(copy: TableCopy) -> tuple[str, str]:

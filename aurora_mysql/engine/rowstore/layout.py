@@ -86,7 +86,7 @@ class StoreLayout:
 
     def __init__(self, keys: TableKeys, more_indexes: Sequence[Index] = ()) -> None:
         """`more_indexes` are numbered after the table's own, so they don't affect its plans."""
-        self.keys = keys
+        self.keys, self.more_indexes = keys, more_indexes
         table = self.table = keys.table
         self.kinds = [get_kind(column) for column in table.columns]
         self._derived: dict[int, _Derived] = {}

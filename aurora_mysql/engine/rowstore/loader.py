@@ -42,10 +42,17 @@ class TableLoader:
     ) -> None:
         self._file, self._workers, self._column_store = file, workers, workers.column_store
         self._apply_queue, self._get_changed_lsn = apply_queue, get_changed_lsn
+        #: Cleared while a peer's file may bring the large tables.
+        self.allows_large = asyncio.Event()
+        self.allows_large.set()
+
+    def is_deferred(self, stored: TableRows) -> bool:
+        is_absent = stored.loading is None and stored.copy is None
+        return is_absent and stored.policy.is_permanent and not self.allows_large.is_set()
 
     def request(self, stored: TableRows) -> None:
         """Start loading a table that is not in the store, if its policy agrees."""
-        is_absent = stored.loading is None and stored.copy is None
+        is_absent = stored.loading is None and stored.copy is None and not self.is_deferred(stored)
         if is_absent and not stored.duplicates and stored.policy.should_load(time.monotonic()):
             stored.hold_waiters()
             stored.loading = self._workers.start(self._run(stored))

@@ -8,12 +8,13 @@ import time
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.model import Table as TableDefinition
-from aurora_mysql.core._native import Store, Table
+from aurora_mysql.core._native import Store, StoreError, Table
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
@@ -42,6 +43,8 @@ BULK_ROWS = 10_000
 #: More saves would write the same pages to the disk more often.
 _SAVE_INTERVAL_S, _SAVE_ROWS = 30.0, 50_000
 _SAVE_CHECKS_PER_INTERVAL = 3
+#: Statements wait this long for the catch-up of a large table, which DuckDB's scans would only slow down.
+_MAX_LARGE_WAIT_S = 30.0
 #: Unused tables are looked for this often.
 _EVICTION_INTERVAL_S = 60.0
 
@@ -77,11 +80,13 @@ class RowStore:
         self.changes = TableChanges(get_horizon_lsn)
         self.loader = TableLoader(self.file, self._workers, apply_queue, self.changes.changed_lsn)
         self._tables: dict[int, TableRows] = {}
-        self.warming = Warming(self.loader, self._tables, self.table)
+        self.warming = Warming(
+            self.loader, self._tables, self.table, lambda one: self._sizes[one.keys.table.storage_name]
+        )
         self.saver = Saver(self.file, self._workers, redo.volume_id if redo else "", self._list_saveable)
-        #: The saved tables while they catch up, the task that runs that, and until when statements wait for it.
+        #: The saved tables while they catch up, the task that runs that, and since when statements wait for it.
         self._catch_up: tuple[CatchUp, asyncio.Task[None]] | None = None
-        self._catch_up_wait_until_s: float | None = None
+        self._catch_up_awaited_s: float | None = None
         self._services: list[asyncio.Task[None]] = []
         #: The LSN of the last schema change that was installed. It may not be in the catalog yet.
         self._installed_schema_lsn = 0
@@ -118,14 +123,35 @@ class RowStore:
             self.warming.watch(table.id)
 
     async def _open_saved(self, redo: RedoSource) -> None:
-        saved = await self._workers.run(open_saved_state, self.file, redo.volume_id)
-        if saved is not None and saved.tables:
-            catch_up = CatchUp(saved, redo, self.file.position, self.file, self._workers)
-            self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved.store))
-            self.warming.pause(True)
-        elif saved is not None:
-            self.file.discard()
+        if redo.has_peers:
+            self.warming.defer_large_loads()
+        try:
+            self.file.incoming_path.unlink(missing_ok=True)
+            if self.file.path.exists():
+                await self.replace_file(self.file.path)
+        except (StoreError, OSError) as error:
+            self.file.discard(error)
         self._start_service(self._save_regularly())
+
+    async def replace_file(self, path: Path) -> None:
+        """Continue with the saved state at `path`, and start its catch-up. Raises StoreError or OSError."""
+        assert self._redo is not None and self._catch_up is None
+        saved = await self._workers.run(open_saved_state, self.file, path, self._redo.volume_id)
+        if not saved.tables:
+            path.unlink()
+            return
+        self.file.adopt(saved.store, path)
+        for stored in self._tables.values():
+            stored.unload()
+        self._catch_up_awaited_s = None
+        catch_up = CatchUp(saved, self._redo, self.file.position, self.file, self._workers)
+        self._catch_up = catch_up, self._workers.start(self._run_catch_up(catch_up, saved.store))
+        self.warming.pause(catch_up.measure_share)
+
+    async def wait_until_caught_up(self) -> None:
+        """Wait until the catch-up of a saved state has succeeded or failed."""
+        if self._catch_up is not None:
+            await asyncio.wait((self._catch_up[1],))
 
     def _start_service(self, work: Coroutine[Any, Any, None]) -> None:
         def report(task: asyncio.Task[None]) -> None:
@@ -154,7 +180,7 @@ class RowStore:
                 if (table := self._get_catalog().tables.get(key)) and (stored := self.table(table.id)):
                     stored.policy.want()
                     self.warming.watch(table.id)
-            self.warming.pause(False)
+            self.warming.resume()
 
     def _adopt(self, copy: TableCopy) -> None:
         stored = self.table(copy.layout.table.id)
@@ -162,6 +188,7 @@ class RowStore:
             copy.drop()
             return
         stored.policy.rows = copy.rows
+        stored.policy.record_load(stored.hits)
         copy.complete(self.file.position[0])
         copy.start_prefetch()
         stored.attach(copy)
@@ -213,10 +240,13 @@ class RowStore:
     async def _save_regularly(self) -> None:
         while True:
             for _ in range(_SAVE_CHECKS_PER_INTERVAL):
-                await asyncio.sleep(_SAVE_INTERVAL_S / _SAVE_CHECKS_PER_INTERVAL)
-                if self._unsaved_rows >= _SAVE_ROWS:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(_SAVE_INTERVAL_S / _SAVE_CHECKS_PER_INTERVAL):
+                        await self.warming.has_built.wait()
+                if self._unsaved_rows >= _SAVE_ROWS or self.warming.has_built.is_set():
                     break
             self._unsaved_rows = 0
+            self.warming.has_built.clear()
             if self._catch_up is None and not any(one.copy or one.loading for one in self._tables.values()):
                 if self.file.store is not None:
                     self.file.discard()  # the file would keep most of its size
@@ -260,7 +290,9 @@ class RowStore:
             self.misses += 1
             stored.policy.misses += not only_if_small
             if self._catch_up is not None and stored.keys.table.storage_name in self._catch_up[0].storage_names:
-                await self._wait_for_catch_up(self._catch_up[1])
+                await self._wait_for_catch_up(
+                    self._catch_up[1], _MAX_LARGE_WAIT_S if stored.policy.is_permanent else MAX_WAIT_S
+                )
                 return stored.readable is not None
             self.loader.request(stored)
             if stored.loading is not None:
@@ -279,6 +311,8 @@ class RowStore:
                 await asyncio.wait((self._catch_up[1],))
             elif stored.copy is not None and stored.is_loaded and not stored.copy.is_idle:
                 await stored.copy.wait_until_idle()
+            elif self.loader.is_deferred(stored):
+                await self.loader.allows_large.wait()
             else:
                 stored.policy.want()
                 self.loader.request(stored)
@@ -289,9 +323,9 @@ class RowStore:
                 has_waited_for_load = True
         return stored.readable is not None
 
-    async def _wait_for_catch_up(self, task: asyncio.Task[None]) -> None:
-        self._catch_up_wait_until_s = self._catch_up_wait_until_s or time.monotonic() + MAX_WAIT_S
-        if (wait_s := self._catch_up_wait_until_s - time.monotonic()) > 0:
+    async def _wait_for_catch_up(self, task: asyncio.Task[None], max_wait_s: float) -> None:
+        self._catch_up_awaited_s = self._catch_up_awaited_s or time.monotonic()
+        if (wait_s := self._catch_up_awaited_s + max_wait_s - time.monotonic()) > 0:
             await asyncio.wait((task,), timeout=wait_s)
 
     def may_hold(self, table: TableDefinition) -> bool:
@@ -336,6 +370,7 @@ class RowStore:
                 stored.policy, stored.hits = old.policy, old.hits
                 copy.add_redefinition(commit.lsn, redefinition)
                 stored.attach(copy)
+                self.warming.watch(stored.keys.table.id)
                 continue
             self._earlier_hits += old.hits
             old.unload()
@@ -435,6 +470,8 @@ class RowStore:
         if store is not self.file.store:
             return
         self.file.discard(error)
+        if self._redo is not None and self._redo.has_peers:
+            self.warming.defer_large_loads()
         if self._catch_up is not None:
             self._catch_up[1].cancel()
         self._collect_hits()

@@ -1,17 +1,20 @@
-"""Saves the row store regularly, and opens what the previous process has saved."""
+"""Saves the row store, holds a saved state still while a peer copies it, and opens a saved state."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
+from pathlib import Path
+from typing import BinaryIO
 from weakref import WeakKeyDictionary
 
 import msgpack
 
-from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.model import CatalogDelta, Index, IndexPart
 from aurora_mysql.core._native import SavedTable, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rowstore.layout import StoreLayout
@@ -25,6 +28,9 @@ log = logging.getLogger(__name__)
 
 #: A save that a schema change has prevented is repeated after this time.
 _RETRY_S = 0.05
+_HOLD_TIMEOUT_S = 60.0
+#: A held file can't reuse its saved pages. It may grow by its size or by this much, but only into half of its room.
+_MIN_GROWTH_BYTES = 256 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,30 +53,27 @@ class SavedState:
     tables: list[OpenedTable]
 
 
-def open_saved_state(file: StoreFile, volume_id: str) -> SavedState | None:
-    """Return what the file has, or None after deleting a file that is of no use. Call this on a worker thread."""
+def open_saved_state(file: StoreFile, path: Path, volume_id: str) -> SavedState:
+    """Open a saved store beside the current one. Call this on a worker thread. Raises StoreError or OSError."""
+    store = file.open_saved(path)
+    saved_volume_id, saved = store.read_saved()
+    if saved_volume_id != volume_id:
+        raise StoreError("it belongs to another volume")
     try:
-        store = file.open_saved()
-        if store is None:
-            return None
-        saved_volume_id, saved = store.read_saved()
-        if saved_volume_id != volume_id:
-            raise StoreError("it belongs to another volume")
         tables = [table for one in saved if (table := _open_table(store, one)) is not None]
-        store.finish_opening()
-    except (StoreError, UnstorableError, OSError) as error:
-        file.discard(error)
-        return None
+    except UnstorableError as error:
+        raise StoreError(f"this release can't store its tables: {error}") from None
+    store.finish_opening()
     return SavedState(store, *store.get_position(), tables)
 
 
 def _open_table(store: Store, saved: SavedTable) -> OpenedTable | None:
     try:
-        next_lsn, rows, description = msgpack.unpackb(saved.note)
+        next_lsn, rows, description, *prepared = msgpack.unpackb(saved.note)
         (table,) = filter(None, decode_delta(msgpack.unpackb(description)[0]).tables.values())
     except (StorageError, ValueError) as error:
         raise StoreError(f"another release has saved its tables: {error}") from None
-    layout = StoreLayout(TableKeys(table))
+    layout = StoreLayout(TableKeys(table), [Index("", tuple(map(IndexPart, columns))) for columns in prepared])
     if msgpack.unpackb(_describe(layout))[1:] != msgpack.unpackb(description)[1:]:
         log.info("%r is loaded again, because this release stores it differently", f"{table.database}.{table.name}")
         return None
@@ -82,6 +85,24 @@ def _describe(layout: StoreLayout) -> bytes:
     definition = encode_delta(CatalogDelta(tables={("", ""): layout.table}))
     described: bytes = msgpack.packb([definition, layout.kinds, layout.name_indexes()])
     return described
+
+
+@dataclass(frozen=True, slots=True)
+class Lease:
+    """The first `size_bytes` of `file` have a saved state, until `check` raises StorageError."""
+
+    file: BinaryIO
+    size_bytes: int
+    check: Callable[[], None]
+
+
+@dataclass(slots=True)
+class _Hold:
+    store: Store
+    size_bytes: int
+    max_bytes: int
+    leases: int = 0
+    end_reason: str = ""
 
 
 class Saver:
@@ -104,35 +125,103 @@ class Saver:
         self._saved: object = None
         self._lock = asyncio.Lock()
         self._spares_disk = True
+        self._hold: _Hold | None = None
+        self._released = asyncio.Event()
 
-    async def save(self, timeout_s: float) -> None:
-        """Save the store if it has changed, unless schema changes prevent that for `timeout_s`."""
+    async def save(self, timeout_s: float, *, force: bool = False) -> None:
+        """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`.
+
+        With `force`, it counts as changed even without a commit.
+        """
         async with self._lock:
-            store, deadline_s = self._file.store, time.monotonic() + timeout_s
-            if store is None or not self._file.is_durable or self._summarize() == self._saved:
-                return
-            try:
-                await self._workers.run(self._file.update_limit, store)
-                while store is self._file.store and not await self._try_save(store) and time.monotonic() < deadline_s:
-                    await asyncio.sleep(_RETRY_S)
-            except (StoreError, OSError) as error:
-                self._file.on_failure(store, error)
+            if force:
+                self._saved = None
+            if not self.is_held:
+                await self._save(timeout_s, spares_disk=True)
+
+    async def _save(self, timeout_s: float, *, spares_disk: bool) -> Store | None:
+        """Return the store if it is now saved."""
+        store, deadline_s = self._file.store, time.monotonic() + timeout_s
+        if store is None or not self._file.is_durable:
+            return None
+        if self._summarize() == self._saved:
+            return store
+        try:
+            await self._workers.run(self._file.update_limit, store)
+            while store is self._file.store:
+                if await self._try_save(store, spares_disk=spares_disk and self._spares_disk):
+                    return store
+                if time.monotonic() >= deadline_s:
+                    break
+                await asyncio.sleep(_RETRY_S)
+        except (StoreError, OSError) as error:
+            self._file.on_failure(store, error)
+        return None
+
+    @property
+    def is_held(self) -> bool:
+        """True while a peer is copying the file, which therefore isn't saved and frees no saved page."""
+        return self._hold is not None
+
+    async def wait_until_released(self) -> None:
+        while self.is_held:
+            await self._released.wait()
+
+    def revoke(self, reason: str) -> None:
+        """End all leases, so that the file can be saved again."""
+        if self._hold is not None:
+            self._hold.end_reason, self._hold = reason, None
+            self._released.set()
+
+    @asynccontextmanager
+    async def hold(self) -> AsyncIterator[Lease]:
+        """Save the store, and keep that state in the file. Raises StorageError, StoreError or OSError.
+
+        Flushes continue, because redb overwrites no page of the last saved state. Concurrent leases share one state.
+        """
+        if self._file.store is not None:
+            self._file.store.hurry()
+        async with self._lock:
+            hold = self._hold = self._hold or await self._begin_hold()
+            self._released.clear()
+        hold.leases += 1
+        try:
+            with self._file.path.open("rb") as file:
+                self._check(hold)
+                yield Lease(file, hold.size_bytes, lambda: self._check(hold))
+        finally:
+            hold.leases -= 1
+            if not hold.leases and hold is self._hold:
+                self.revoke("the lease has ended")
+
+    async def _begin_hold(self) -> _Hold:
+        if (store := await self._save(_HOLD_TIMEOUT_S, spares_disk=False)) is None:
+            raise StorageError("the row store can't be saved now")
+        size_bytes = store.file_bytes
+        room_bytes = max(await self._workers.run(self._file.update_limit, store) - size_bytes, 0)
+        return _Hold(store, size_bytes, size_bytes + min(max(size_bytes, _MIN_GROWTH_BYTES), room_bytes // 2))
+
+    def _check(self, hold: _Hold) -> None:
+        if hold is self._hold and hold.store is not self._file.store:
+            self.revoke("the file was discarded")
+        if hold is self._hold and hold.store.file_bytes > hold.max_bytes:
+            self.revoke("the file has grown too much meanwhile")
+        if hold.end_reason:
+            raise StorageError(hold.end_reason)
 
     async def save_for_shutdown(self) -> None:
         """Save at the disk's full speed, because the next process is waiting."""
         self._spares_disk = False
         if self._file.store is not None:
             self._file.store.hurry()
+        self.revoke("the instance is shutting down")
         await self.save(timeout_s=0)
 
     def _summarize(self) -> object:
         copies, lsn = self._list_copies() or ([], None)
-        return lsn, [
-            (id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes, copy.native.has_exact_indexes)
-            for copy in copies
-        ]
+        return lsn, [(id(copy.native), copy.waiting_lsn, copy.native.has_unbuilt_indexes) for copy in copies]
 
-    async def _try_save(self, store: Store) -> bool:
+    async def _try_save(self, store: Store, *, spares_disk: bool) -> bool:
         if (listed := self._list_copies()) is None:
             return False
         (copies, lsn), summary = listed, self._summarize()
@@ -140,7 +229,7 @@ class Saver:
 
         def save() -> bool:
             notes = [(table[0], self._make_note(*table[1:])) for table in tables]
-            return store.save(self._volume_id, notes, self._spares_disk)
+            return store.save(self._volume_id, notes, spares_disk)
 
         is_saved = await self._workers.run(save)
         self._saved = summary if is_saved else None
@@ -149,5 +238,6 @@ class Saver:
     def _make_note(self, layout: StoreLayout, next_lsn: int, rows: int) -> bytes:
         if layout not in self._descriptions:
             self._descriptions[layout] = _describe(layout)
-        note: bytes = msgpack.packb([next_lsn, rows, self._descriptions[layout]])
+        prepared = [index.columns for index in layout.more_indexes]
+        note: bytes = msgpack.packb([next_lsn, rows, self._descriptions[layout], *prepared])
         return note

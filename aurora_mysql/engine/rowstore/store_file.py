@@ -54,7 +54,9 @@ class StoreFile:
         *,
         is_kept: bool,
     ) -> None:
-        self._path = directory / FILE_NAME if is_kept else None
+        #: The names of the file, and of a peer's file while it arrives.
+        self.path, self.incoming_path = directory / FILE_NAME, directory / f"{FILE_NAME}.incoming"
+        self._path = self.path if is_kept else None
         #: The LSN and the time of the last commit that the engine has installed.
         self.position = 0, 0
         self._directory, self._options, self._executor = directory, options, executor
@@ -107,34 +109,43 @@ class StoreFile:
                 return
             self._is_in_memory = self._measure_disk_limit(0) < self._memory_file_limit_bytes
             if self._is_in_memory:
-                self._open(open(os.memfd_create("row-store"), "r+b"))  # noqa: SIM115
+                file: IO[bytes] = open(os.memfd_create("row-store"), "r+b")  # noqa: SIM115
             elif self._path is None:
-                self._open(tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
+                file = tempfile.TemporaryFile(dir=self._directory)  # noqa: SIM115
             else:
                 self._path.unlink(missing_ok=True)  # a discarded store may still be writing to its file
-                self._open(open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b"))  # noqa: SIM115
+                file = open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b")  # noqa: SIM115
+            self.store = self._open(file, is_in_memory=self._is_in_memory)
 
-    def open_saved(self) -> Store | None:
-        """Open the previous process's file, if there is one. Call this on a worker thread. Raises StoreError."""
-        if self._path is None or not self._path.exists():
-            return None
-        size_bytes = self._path.stat().st_size
-        if self._measure_disk_limit(size_bytes) < max(size_bytes, self._memory_file_limit_bytes):
+    def check_room(self, size_bytes: int, written_bytes: int) -> int:
+        """Return the size limit of a saved file, or raise StoreError if it won't fit. Call this on a worker thread."""
+        limit_bytes = self._measure_disk_limit(written_bytes)
+        if limit_bytes < max(size_bytes, self._memory_file_limit_bytes):
             raise StoreError("it doesn't fit in cache_file_bytes or the free disk space")
-        store = self._open(self._path.open("r+b"))
-        self.update_limit(store)
+        return limit_bytes
+
+    def open_saved(self, path: Path) -> Store:
+        """Open a saved file for :meth:`adopt`. Call this on a worker thread. Raises StoreError or OSError."""
+        size_bytes = path.stat().st_size
+        limit_bytes = self.check_room(size_bytes, size_bytes)
+        store = self._open(path.open("r+b"), is_in_memory=False)
+        store.set_file_limit(limit_bytes)
         return store
 
-    def _open(self, file: IO[bytes]) -> Store:
-        root, cache_bytes = (
-            self._options.root_key,
-            self._options.row_store_bytes * (1 if self._is_in_memory else 3) // 4,
-        )
+    def adopt(self, store: Store, path: Path) -> None:
+        """Replace the current store by the one at `path`. Raises OSError, and then changes nothing."""
+        with self._open_lock:
+            path.replace(self.path)
+            self._release()
+            self.store, self._is_in_memory = store, False
+        store.advance(*self.position)
+
+    def _open(self, file: IO[bytes], *, is_in_memory: bool) -> Store:
+        root, cache_bytes = self._options.root_key, self._options.row_store_bytes * (1 if is_in_memory else 3) // 4
         # Without a root key the cipher only detects damage, and the file is as readable as DuckDB's beside it.
         secret = b"" if root is None else root.derive("row store", b"")
         with file:
-            store = self.store = Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
-        return store
+            return Store(file, secret, cache_bytes, _MIN_MEMORY_BYTES)
 
     def discard(self, reason: object = None) -> None:
         """Drop the store and delete its file, whose space is freed with the last reference to one of its tables."""

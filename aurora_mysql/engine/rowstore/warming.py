@@ -1,23 +1,45 @@
-"""Loads the tables that no statement is waiting for: those that the writer has, and those that were in use before."""
+"""Loads the tables that no statement is waiting for, and reports the progress.
+
+These are the large tables, those that the writer has, and those that were in use before.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
+from enum import StrEnum
 
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 
-_INTERVAL_S = 0.1
+log = logging.getLogger(__name__)
+
+_INTERVAL_S, _LOG_INTERVAL_S = 0.1, 10.0
+
+
+class Activity(StrEnum):
+    """The work that the store is doing for its large tables. The values appear in `status` and in a metric."""
+
+    READY = "ready"
+    WAITING = "waiting"
+    COPYING = "copying"
+    CATCHING_UP = "catching up"
+    BUILDING = "building"
+    INDEXING = "indexing"
 
 
 class Warming:
     """Belongs to the event loop, but any thread may read the attributes.
 
     Attributes:
-        percent: the share of the wanted rows that are in the store.
-        is_warm: nothing is left to wait for. The store has each wanted table, or has failed to load it.
+        percent: the share of the wanted rows that are in the store, or the progress of a copy or a catch-up.
+        is_warm: nothing is left to wait for. The store has each wanted table and index, or has failed to load it.
+        is_filling: the store has not had all large tables since the start, or since it lost its file.
+        needs_file: set while the loads of large tables wait, because a peer's file may make them unnecessary.
+        has_built: set when a large table or one of its indexes is complete, which a crash should not undo.
+        copied_share: the progress of the running copy of a peer's file.
     """
 
     def __init__(
@@ -25,14 +47,26 @@ class Warming:
         loader: TableLoader,
         tables: Mapping[int, TableRows],
         find_table: Callable[[int], TableRows | None],
+        estimate_rows: Callable[[TableRows], int],
     ) -> None:
-        self._loader, self._tables, self._find_table = loader, tables, find_table
-        self.percent, self.is_warm = 100.0, True
+        self._loader, self._tables, self._find_table, self._estimate_rows = loader, tables, find_table, estimate_rows
+        self.percent, self.is_warm, self.is_filling, self.activity = 100.0, True, False, Activity.READY
+        self.needs_file, self.has_built = asyncio.Event(), asyncio.Event()
+        self.copied_share: float | None = None
         #: The rows of each table in the writer's store. A reader may not have created such a table yet.
         self.followed: dict[int, int] = {}
         self._missing: set[int] = set()
+        #: The storage names of the large tables that are being loaded or indexed.
+        self._unbuilt: set[str] = set()
         self._timer: asyncio.TimerHandle | None = None
-        self._is_paused = self._is_closed = False
+        self._get_caught_up_share: Callable[[], float] | None = None
+        self._is_closed = self._has_logged = False
+        self._log_due_s: float | None = None
+
+    @property
+    def has_tables(self) -> bool:
+        """False while a new file lacks large tables."""
+        return not self.is_filling or self.activity == Activity.CATCHING_UP
 
     def follow(self, tables: Iterable[tuple[int, int]]) -> None:
         """Keep the tables of the writer, which are given by id with their numbers of rows."""
@@ -53,40 +87,114 @@ class Warming:
         self._missing.add(table_id)
         self._schedule()
 
-    def pause(self, is_paused: bool) -> None:
+    def pause(self, get_caught_up_share: Callable[[], float]) -> None:
         """Load nothing, and count as cold, while the saved tables are catching up."""
-        self._is_paused = is_paused or self._is_closed
+        self._get_caught_up_share = get_caught_up_share
         self.update()
+
+    def resume(self) -> None:
+        self._get_caught_up_share = None
+        self._missing.update(self._tables)
+        self.update()
+
+    def defer_large_loads(self) -> None:
+        self._loader.allows_large.clear()
+        self.needs_file.set()
+
+    def allow_large_loads(self) -> None:
+        self.update()
+        self.needs_file.clear()
+        self._loader.allows_large.set()
+        self.update()
+
+    def count_large_rows(self) -> tuple[int, int]:
+        """Return about how many rows of large tables the store has, and how many it lacks."""
+        large = [(one.is_loaded, max(self._estimate_rows(one), 1)) for one in self._tables.values() if _is_large(one)]
+        stored_rows = sum([rows for is_loaded, rows in large if is_loaded])
+        return stored_rows, sum([rows for _, rows in large]) - stored_rows
 
     def close(self) -> None:
         self._is_closed = True
-        self.pause(True)
+        self._loader.allows_large.set()
+        self.update()
 
     def update(self) -> None:
         """Start the loads that are due, and recompute the attributes."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        if self._is_paused:
+        if self._is_closed:
             self.percent, self.is_warm = 0.0, False
             return
-        now_s, missing_rows, is_warm = time.monotonic(), 0, True
-        for table_id in list(self._missing):
-            stored, is_followed = self._find_table(table_id), table_id in self.followed
-            if stored is None or stored.readable or not (is_followed or stored.is_loaded or stored.policy.is_wanted):
-                self._missing.discard(table_id)
-                continue
-            if is_followed and not stored.is_loaded:
-                stored.policy.want()
-            self._loader.request(stored)
-            missing_rows += max(self.followed.get(table_id, (stored.copy or stored.policy).rows), 1)
-            is_warm = is_warm and (bool(stored.duplicates) or stored.policy.is_suspended(now_s))
-        self.is_warm, self.percent = is_warm, 100.0
-        if self._missing:
-            rows = sum([stored.copy.rows for stored in self._tables.values() if stored.copy and stored.readable])
-            self.percent = int(1000 * max(rows, 0) / (max(rows, 0) + missing_rows)) / 10
+        if self._get_caught_up_share is not None:
+            activity, share, is_warm = Activity.CATCHING_UP, self._get_caught_up_share(), False
+        else:
+            activity, share, is_warm = self._load_missing()
+            if self.copied_share is not None:
+                activity, share, is_warm = Activity.COPYING, self.copied_share, False
+        lacks_tables = activity not in (Activity.READY, Activity.INDEXING)
+        self.is_filling = lacks_tables and (self.is_filling or self.needs_file.is_set())
+        self.activity, self.is_warm = activity, is_warm
+        self.percent = min(int(1000 * share), 1000 if is_warm else 999) / 10
+        self._log_progress()
+        if self._missing or activity != Activity.READY:
             self._schedule()
 
+    def _load_missing(self) -> tuple[Activity, float, bool]:
+        """Request the missing tables. Return the activity, the stored share of the rows, and whether that is final."""
+        now_s, missing = time.monotonic(), self._list_missing()
+        for stored in missing:
+            if stored.keys.table.id in self.followed and not stored.is_loaded:
+                stored.policy.want()
+            self._loader.request(stored)
+        expected = [one for one in missing if not one.duplicates and not one.policy.is_suspended(now_s)]
+        unbuilt = [one for one in expected if one.policy.is_permanent and (not one.is_loaded or _is_indexing(one))]
+        names = {one.keys.table.storage_name for one in unbuilt if one.copy is not None}
+        if self._unbuilt - names:
+            self.has_built.set()
+        self._unbuilt = names
+        activity = Activity.INDEXING if any(map(_is_indexing, unbuilt)) else Activity.READY
+        if any([_is_large(one) and not one.is_loaded for one in unbuilt]):
+            activity = Activity.WAITING if self.needs_file.is_set() else Activity.BUILDING
+        return activity, self._measure_share(missing) if missing else 1.0, not expected
+
+    def _list_missing(self) -> list[TableRows]:
+        missing = [
+            stored
+            for table_id in list(self._missing)
+            if (stored := self._find_table(table_id)) is not None
+            and (not stored.readable or _is_indexing(stored))
+            and (table_id in self.followed or stored.is_loaded or stored.policy.is_wanted)
+        ]
+        self._missing = {stored.keys.table.id for stored in missing}
+        return missing
+
+    def _measure_share(self, missing: list[TableRows]) -> float:
+        rows = sum([max(one.copy.rows, 1) for one in self._tables.values() if one.copy and one.is_loaded])
+        loads = [(max(self._estimate_rows(one), 1), one.loaded_share) for one in missing if not one.is_loaded]
+        return (rows + sum([count * share for count, share in loads])) / (rows + sum([count for count, _ in loads]))
+
+    def _log_progress(self) -> None:
+        now_s = time.monotonic()
+        if self.activity == Activity.READY:
+            if self._has_logged:
+                log.info("the row store is ready")
+            self._log_due_s, self._has_logged = None, False
+        elif self._log_due_s is None:
+            self._log_due_s = now_s + _LOG_INTERVAL_S
+        elif now_s >= self._log_due_s:
+            log.info("the row store is %s: %g%%", self.activity.value, self.percent)
+            self._log_due_s, self._has_logged = now_s + _LOG_INTERVAL_S, True
+
     def _schedule(self) -> None:
-        if self._timer is None and not self._is_paused:
+        if self._timer is None and not self._is_closed:
             self._timer = asyncio.get_running_loop().call_later(_INTERVAL_S, self.update)
+
+
+def _is_large(stored: TableRows) -> bool:
+    """Return True for a large table that clients can search, unlike the copy that an ALTER TABLE is filling."""
+    return stored.policy.is_permanent and not stored.keys.table.is_rebuild
+
+
+def _is_indexing(stored: TableRows) -> bool:
+    return stored.copy is not None and stored.is_loaded and stored.copy.native.has_unbuilt_indexes

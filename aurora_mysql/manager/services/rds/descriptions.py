@@ -123,6 +123,11 @@ def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | 
     }
 
 
+def _describe_progress(member: Params) -> Params:
+    """Return the progress of an instance that is filling its row store."""
+    return {} if member.get("has_tables", True) else {"PercentProgress": f"{member['warm_percent'] or 0:g}"}
+
+
 def _describe_instance(document: Document, record: hooks.Record, status: Status | None) -> Params:
     attributes = record["attributes"]
     cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]
@@ -142,5 +147,6 @@ def _describe_instance(document: Document, record: hooks.Record, status: Status 
         "PendingModifiedValues": describe_pending(record),
         **attributes,
         "DBInstanceStatus": derive_instance_status(cluster, record, status),
+        **_describe_progress(index_members(status).get(attributes["DBInstanceIdentifier"], {})),
         "TagList": list_tags(document, attributes["DBInstanceArn"]),
     }

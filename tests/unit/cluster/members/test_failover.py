@@ -194,6 +194,7 @@ def test_backoff_grows_after_crashes_and_resets_after_a_long_run() -> None:
 def test_a_warm_reader_is_preferred_within_its_tier_and_a_planned_failover_waits_for_its_target() -> None:
     cold, warm = Candidate("cold", 9, 1, is_warm=False), Candidate("warm", 8, 1)
     first_tier = Candidate("first", 8, 0, is_warm=False)
+    assert choose_writer([cold, Candidate("empty", 10, 1, is_warm=False, has_tables=False)]) == "cold"
     assert [choose_writer(all_) for all_ in ([cold, warm], [cold, warm, first_tier])] == ["warm", "first"]
     assert [is_target_warm([cold, warm], target) for target in (None, "cold", "unknown")] == [True, False, True]
     assert not is_target_warm([warm, first_tier], None) and is_target_warm([], None)

@@ -10,7 +10,7 @@ from aurora_mysql.cluster.members.failover import Candidate
 from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
-from replicas.warm_up import wait_until_warm
+from replicas.warm_up import WarmUp
 
 
 class LockTakenError(Exception):
@@ -58,12 +58,14 @@ def test_a_planned_change_waits_for_its_target(request_change, becomes_warm, cap
 
 @pytest.mark.parametrize("becomes_warm", [True, False])
 def test_a_new_reader_waits_until_it_is_warm(becomes_warm, caplog):
-    warming = SimpleNamespace(is_warm=False, percent=40, update=lambda: None)
+    warming = SimpleNamespace(is_warm=False, is_filling=False, percent=40, update=lambda: None)
     engine = SimpleNamespace(row_store=SimpleNamespace(warming=warming), is_writer=False)
     receiver = SimpleNamespace(knows_stored_tables=True, target=(1, 1))
 
     async def wait():
-        waiting = asyncio.create_task(wait_until_warm(engine, receiver, 60 if becomes_warm else 0.05))
+        waiting = asyncio.create_task(
+            WarmUp(engine, "", 60 if becomes_warm else 0.05).wait_until_warm(receiver, pytest.fail)
+        )
         await asyncio.sleep(0)
         assert not waiting.done()
         warming.is_warm = becomes_warm

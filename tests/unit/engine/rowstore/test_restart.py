@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.rowstore import catch_up, row_store, table_copy
+from aurora_mysql.engine.rowstore import catch_up, load_policy, row_store, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import QuorumLostError
@@ -236,5 +236,37 @@ def test_tables_that_are_far_behind_or_were_copied_are_loaded_again(tmp_path, mo
         for name in ("t", "copied", "moved"):
             await instance.assert_stored(name)
         assert sorted(instance.loads) == ["copied", "t"]
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize("waiting_bytes", [0, 3000, 1 << 20])
+def test_a_large_table_catches_up_however_far_it_is_behind(waiting_bytes, tmp_path, monkeypatch):
+    monkeypatch.setattr(catch_up, "_MIN_RELOAD_ROWS", 0)
+    monkeypatch.setattr(catch_up, "_MAX_WAITING_BYTES", waiting_bytes)
+
+    async def work(instance):
+        await fill(instance)
+        await instance.run("UPDATE t SET k = k + 1", "UPDATE t SET k = k + 1")
+        await instance.engine.checkpoint()
+        await instance.run(*[f"UPDATE t SET k = k + 1 WHERE id = {n}" for n in range(30)])
+        monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 10)
+        await instance.restart()
+        await instance.assert_stored()
+        assert instance.loads == ["t"]
+
+    with_restartable(tmp_path, work)
+
+
+def test_a_table_that_was_saved_with_a_prepared_index_is_kept(tmp_path):
+    async def work(instance):
+        await fill(instance)
+        await until(instance.engine.row_store.prepare_indexes(instance.get_stored().keys.table, [["id", "k"]]))
+        await instance.run("UPDATE t SET k = 8 WHERE id = 1")
+        await instance.save()
+        await instance.run("ALTER TABLE t ADD KEY (id, k)")
+        await instance.restart()
+        await instance.assert_stored()
+        assert instance.loads == ["t"]
 
     with_restartable(tmp_path, work)

@@ -1,0 +1,227 @@
+"""A reader copies a peer's row store over a real socket, and falls back when that fails."""
+
+import asyncio
+import itertools
+import json
+import logging
+import random
+from contextlib import closing
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.engine.engine import Engine
+from aurora_mysql.engine.rowstore import load_policy, saved_state
+from aurora_mysql.engine.rowstore.catch_up import RedoSource
+from aurora_mysql.engine.rowstore.store_file import NEWEST
+from aurora_mysql.errors import StorageError
+from aurora_mysql.redo.codec import CommitAssembler
+from aurora_mysql.sql.functions.bootstrap import bootstrap
+from replicas import store_transfer, warm_up
+from replicas.store_transfer import Peer, StoreSender
+from replicas.warm_up import WarmUp
+from tests.support.engine_world import until
+from tests.support.restartable import with_restartable
+
+ROWS = 1500
+RECEIVER = SimpleNamespace(knows_stored_tables=True, target=(1, 1))
+
+
+@pytest.fixture(autouse=True)
+def small_limits(monkeypatch, caplog):
+    caplog.set_level(logging.INFO)
+    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 100)
+    monkeypatch.setattr(store_transfer, "_STEP_BYTES", 16 << 10)
+    for name in ("_RETRY_S", "_WITHDRAW_AFTER_S", "_FILL_POLL_S"):
+        monkeypatch.setattr(warm_up, name, 0.001)
+
+
+async def insert(writer, keys):
+    await writer.run("INSERT INTO t VALUES " + ", ".join(f"({n}, {n % 7}, 'secret {n}')" for n in keys))
+    await writer.load()
+    flush(writer)
+
+
+def flush(writer):
+    writer.engine.row_store.file.flush(writer.engine.row_store.file.store, NEWEST)
+
+
+class Pair:
+    """A writer that sends its store, and a new reader. `loads` has the tables that the reader has built."""
+
+    def __init__(self, writer, reader, port):
+        self.writer, self.reader, self.warming = writer, reader, reader.row_store.warming
+        self.warm_up, self.loads = WarmUp(reader, "token", 0.001), []
+        self.warm_up.peers, self.asked = [Peer("first", port)], ""
+        load = reader.row_store.loader._load
+        reader.row_store.loader._load = lambda stored: self.loads.append(stored.keys.table.name) or load(stored)
+
+    async def follow(self):
+        volume = self.writer.volume
+        commits = map(CommitAssembler().feed, volume.read(self.reader.visible_lsn + 1, volume.vdl))
+        await self.reader.ingest(list(filter(None, commits)), volume.vdl)
+
+    async def assert_filled(self):
+        self.warming.update()
+        self.warm_up.start()
+        await until(lambda: self.warming.is_warm and not self.warming.needs_file.is_set())
+        theirs = self.writer.get_stored()
+        ours = self.reader.row_store.table(theirs.keys.table.id)
+        await self.writer.settle()
+        for index in range(len(theirs.layout.indexes)):
+            expected, found = (list(one.scan(index, [((), ())], NEWEST, 10**6)) for one in (theirs, ours))
+            assert found == expected and len(found) >= ROWS
+        assert not self.reader.row_store.file.incoming_path.exists()
+        await self.writer.engine.row_store.saver.wait_until_released()
+
+
+def with_pair(tmp_path, work, root_key=None, **reader_options):
+    async def main(writer):
+        await writer.run("CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(20), KEY (k))")
+        await insert(writer, range(ROWS))
+        sender = StoreSender(writer.engine.row_store)
+
+        async def accept(stream, connection):
+            header = json.loads(await stream.readline())
+            pair.asked = header["instance"]
+            sender.accept(connection.transport, header)
+
+        redo = RedoSource(writer.volume.id, writer.volume.read, has_peers=True)
+        options = replace(writer.options, **reader_options)
+        reader = await Engine.open(tmp_path / "r", instance_id="r", options=options, bootstrap=bootstrap, redo=redo)
+        with closing(await asyncio.start_server(accept, "127.0.0.1", 0)) as server:
+            pair = Pair(writer, reader, server.sockets[0].getsockname()[1])
+            try:
+                await pair.follow()
+                await work(pair)
+            finally:
+                await pair.warm_up.stop()
+                await sender.stop()
+                await reader.close()
+
+    with_restartable(tmp_path / "w", main, root_key=root_key)
+
+
+def before_each_part(monkeypatch, action):
+    send_part = store_transfer._Channel.send_part
+
+    async def send(*arguments):
+        await action()
+        await send_part(*arguments)
+
+    monkeypatch.setattr(store_transfer._Channel, "send_part", send)
+
+
+def test_an_encrypted_store_is_copied_while_it_changes(tmp_path, monkeypatch):
+    async def work(pair):
+        rng, progress = random.Random(1), []
+
+        async def change():
+            await pair.writer.run(f"UPDATE t SET k = k + 1 WHERE id % 50 = {rng.randrange(50)}")
+            if len(progress) == 2:
+                await pair.writer.run("ALTER TABLE t ADD KEY (s)")
+            flush(pair.writer)
+            await pair.writer.save()
+            await pair.follow()
+            pair.warming.update()
+            progress.append((pair.warming.activity, pair.warming.percent))
+
+        before_each_part(monkeypatch, change)
+        await pair.assert_filled()
+        assert pair.loads == [] and any(activity == "copying" and percent > 0 for activity, percent in progress)
+        assert b"secret" not in pair.reader.row_store.file.path.read_bytes()
+
+    with_pair(tmp_path, work, RootKey.generate())
+
+
+@pytest.mark.parametrize("fault", ["disconnects", "revokes", "lacks redo", "has a damaged header"])
+@pytest.mark.parametrize("has_second_peer", [False, True])
+def test_a_failed_copy_falls_back_to_another_peer_or_a_build(fault, has_second_peer, tmp_path, monkeypatch, caplog):
+    async def work(pair):
+        writer, store = pair.writer, pair.writer.engine.row_store
+
+        async def fail():
+            if pair.asked != "first":
+                return
+            await writer.run("UPDATE t SET k = k + 1 WHERE id = 1")
+            await pair.follow()
+            if fault == "disconnects":
+                raise ConnectionResetError
+            if fault == "revokes":
+                store.saver.revoke("a test")
+            elif fault == "lacks redo":
+                writer.volume.records.clear()
+            else:
+                with store.file.path.open("r+b") as file:
+                    file.write(bytes(8192))
+
+        before_each_part(monkeypatch, fail)
+        pair.warm_up.peers += [replace(pair.warm_up.peers[0], id="second")] * has_second_peer
+        await pair.assert_filled()
+        assert pair.loads == ([] if has_second_peer else ["t"])
+        assert ("copied the row store of second" in caplog.text) == has_second_peer
+
+    with_pair(tmp_path, work)
+
+
+def test_a_file_that_does_not_fit_is_not_copied(tmp_path, caplog):
+    async def work(pair):
+        await pair.assert_filled()
+        assert pair.loads == ["t"] and "can't be copied: it doesn't fit" in caplog.text
+
+    with_pair(tmp_path, work, cache_file_bytes=0)
+
+
+def test_a_lease_ends_when_the_file_grows_too_much(tmp_path, monkeypatch):
+    monkeypatch.setattr(saved_state, "_MIN_GROWTH_BYTES", 0)
+
+    async def work(pair):
+        store = pair.writer.engine.row_store
+        async with store.saver.hold() as lease:
+            async with store.saver.hold():
+                pass
+            assert store.saver.is_held
+            await pair.writer.run("ALTER TABLE t ADD wide MEDIUMBLOB")
+            keys = itertools.count()
+            while store.file.size_bytes <= 2 * lease.size_bytes:
+                value = random.Random(key := next(keys)).randbytes(100_000).hex()
+                await pair.writer.run(f"UPDATE t SET wide = x'{value}' WHERE id % 300 = {key}")
+                await pair.writer.settle()
+                flush(pair.writer)
+            with pytest.raises(StorageError, match="grown too much"):
+                lease.check()
+            assert not store.saver.is_held
+
+    with_pair(tmp_path, work)
+
+
+def test_a_reader_waits_for_large_tables_only_while_a_peer_has_them(tmp_path):
+    async def work(pair):
+        overdue = asyncio.Queue()
+        waiting = asyncio.create_task(pair.warm_up.wait_until_warm(RECEIVER, lambda: overdue.put(1)))
+        await overdue.get()
+        assert not waiting.done() and not pair.warming.has_tables
+        (peer,) = pair.warm_up.peers
+        pair.warm_up.peers = [replace(peer, has_tables=False)]
+        await waiting
+        pair.warm_up.peers = [peer]
+        await pair.warm_up.wait_until_cold()
+        await pair.assert_filled()
+        await pair.warm_up.wait_until_warm(RECEIVER, pytest.fail)
+        assert pair.warming.has_tables and not pair.warm_up.is_overdue
+
+    with_pair(tmp_path, work)
+
+
+def test_a_file_that_is_lost_later_is_copied_from_another_peer(tmp_path, caplog):
+    async def work(pair):
+        pair.warm_up.peers += [replace(pair.warm_up.peers[0], id="second")]
+        await pair.assert_filled()
+        file = pair.reader.row_store.file
+        file.on_failure(file.store, StorageError("page 7 is damaged"))
+        await pair.assert_filled()
+        assert pair.loads == [] and "copied the row store of second" in caplog.text
+
+    with_pair(tmp_path, work)
