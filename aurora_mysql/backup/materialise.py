@@ -30,6 +30,7 @@ from aurora_mysql.engine.columnstore.database import ColumnStore, open_read_only
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_all
+from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
@@ -59,7 +60,7 @@ def materialise(
     )
     try:
         # The file is new, so only the row can be at fault if one is rejected.
-        applier = Applier(column_store, failed_before=range(sys.maxsize))
+        applier = Applier(column_store, failed_before=range(sys.maxsize), large_rows=LARGE_TABLE_ROWS)
         counters = AutoIncrement(column_store.meta("counters"))
         for batch in _batches(_commits(state, store_file.parent)):
             for commit in batch:

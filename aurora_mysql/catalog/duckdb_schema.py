@@ -7,7 +7,7 @@ logical columns; the applier adds the hidden ones.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -26,7 +26,7 @@ from aurora_mysql.catalog.collations.keys import (
     to_version_2,
 )
 from aurora_mysql.catalog.collations.unicode.collator import has_unspelled_weights
-from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Catalog, Column, ColumnType, Table
+from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Catalog, Column, ColumnType, Index, Table
 from aurora_mysql.catalog.type_names import BINARY_TYPES, CHARACTER_TYPES, GEOMETRY_TYPES
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.errors import unsupported
@@ -230,6 +230,15 @@ def create_table_statements(table: Table, *, indexes_only_key: bool = False) -> 
     return statements + [index_statement(table, number, columns) for number, columns in indexed.items()]
 
 
+def list_lookup_keys(table: Table) -> dict[str, Index]:
+    """Return by physical column the unique keys for which DuckDB can search an index: those of one whole column."""
+    return {
+        key_column_name(table, index.columns[0]): index
+        for index in reversed(table.indexes)
+        if index.unique and [part.length for part in index.parts] == [None] and _is_indexable(table, index.columns)
+    }
+
+
 _STRING_TYPES = ("VARCHAR", "BLOB")
 
 
@@ -271,6 +280,11 @@ def stored_names(table: Table) -> dict[str, str]:
     return names | hidden
 
 
+def has_row_ids(table: Table) -> bool:
+    """Return False if a column of the table hides DuckDB's rowid."""
+    return all(name.lower() != "rowid" for name in table.stored_columns)
+
+
 def add_column_statement(storage_name: str, stored_name: str, column: Column, value: str) -> str:
     """Return the statement that adds a column to a DuckDB table. `value` is the SQL of its value in existing rows."""
     collation = duckdb_collation(column.type)
@@ -285,20 +299,11 @@ def find_added_value(statement: str, storage_name: str, stored_name: str) -> str
 
 
 def view_statement(table: Table) -> str:
-    """Return the CREATE VIEW for a table that was altered in place."""
-    return f"CREATE VIEW vol.main.{table.physical_name} AS {view_query(table)}"
-
-
-def view_query(table: Table, constants: Mapping[str, str] | None = None) -> str:
-    """Return the query for the rows of a table that was altered in place. It also exposes DuckDB's rowid.
-
-    `constants` has SQL to select instead of some of the stored columns.
-    """
-    constants = constants or {}
-    items = [f"{constants.get(stored, quote(stored))} AS {quote(name)}" for name, stored in stored_names(table).items()]
+    """Return the CREATE VIEW for a table that was altered in place. It also exposes DuckDB's rowid."""
+    items = [f"{quote(stored)} AS {quote(name)}" for name, stored in stored_names(table).items()]
     if "rowid" not in table.position:
         items.append("rowid")
-    return f"SELECT {', '.join(items)} FROM vol.main.{table.storage_name}"
+    return f"CREATE VIEW vol.main.{table.physical_name} AS SELECT {', '.join(items)} FROM vol.main.{table.storage_name}"
 
 
 def index_statement(table: Table, number: int, columns: tuple[str, ...]) -> str:

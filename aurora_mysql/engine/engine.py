@@ -81,6 +81,7 @@ class Engine(EngineState):
         engine.native_commits = NativeCommits(engine)
         await engine.row_store.open()
         engine.apply_queue.start()
+        engine.index_keeper.start()
         loop = asyncio.get_running_loop()
 
         def report_failure(error: Exception) -> None:
@@ -387,6 +388,7 @@ class Engine(EngineState):
         self.read_views.release_all()
         self.become_reader()
         self.column_store.file.stop_waiting()
+        self.index_keeper.stop()
         await self.row_store.close()
         await self.apply_queue.close()
         await self.abandoned_queries.wait()

@@ -25,6 +25,7 @@ from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
 from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, InFlight
+from aurora_mysql.engine.index_keeper import IndexKeeper
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
 from aurora_mysql.engine.locks.manager import LockManager
@@ -33,6 +34,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.read_views import ReadViews
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
@@ -81,7 +83,8 @@ class EngineState:
             root=options.root_key,
             file=file,
         )
-        self._applier = Applier(self.column_store, failed_before)
+        self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS)
+        self.local_indexes, self.sorted_keys = self._applier.indexes, self._applier.sorted_keys
         # Admission control limits the threads used by statements. The engine's own calls bypass it.
         self.executor = ThreadPool(_MAX_THREADS, "query", min_threads=options.long_queries + 1)
         self.admission = AdmissionControl(options.query_threads, options.long_queries)
@@ -140,6 +143,9 @@ class EngineState:
             get_horizon_lsn=self.native.core.get_horizon_lsn,
             on_readable=self._publish_table,
             take_native_hits=self.native.core.take_hits,
+        )
+        self.index_keeper = IndexKeeper(
+            self._applier, self.apply_queue, self.row_store.get_coverage, options.memory_limit_bytes // 2
         )
         #: The last ingested schema changes, each with the LSN that was visible before it. Two suffice: a read view
         #: that begins during one change is pinned before the next one is applied.

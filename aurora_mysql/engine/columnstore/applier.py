@@ -1,38 +1,41 @@
 """The applier applies commits to the column store in LSN order. No other code changes the DuckDB file.
 
 It runs on its own thread. Each batch of commits is one DuckDB transaction that also advances `applied_lsn`, so a crash
-leaves the file at a commit boundary. Repeated changes to a key are coalesced. Keys are then deleted and rows inserted
-from Arrow, the only method whose cost per row falls with batch size in a file-backed DuckDB. The delete is skipped for
-rows that the redo marks as new.
+leaves the file at a commit boundary. The changes of large tables may stay in deltas until the next checkpoint.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterable, Iterator, Sequence
+import sys
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import dataclass, field
+from functools import partial
+from typing import NamedTuple
 
+import duckdb
 import msgpack
-import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Catalog, Table
-from aurora_mysql.core._native import NetChange
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
+from aurora_mysql.engine.columnstore.batch_writer import BatchWriter, get_max_delta_bytes
 from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
+from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
+from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
-from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
 from aurora_mysql.errors import StorageError, UnappliableError
-from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
+from aurora_mysql.redo.record import Commit, SchemaChange
+from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
@@ -43,55 +46,42 @@ _COMMITS_PER_YIELD = 64
 _ROWS_PER_MEMORY_CHECK = 5000
 #: DuckDB's free memory is checked before committing a larger batch.
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
+#: Scattered updates make all row groups due for compaction at once, and rewriting them together would double the file.
+#: A task rewrites up to three row groups, and frees at least one.
+_ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS = 200_000, 3
 
 
-@dataclass(slots=True)
-class _ColumnarChange:
-    """One commit's columnar changes to a table: deleted keys, new rows, and those new rows that replace others."""
+class _Batch(NamedTuple):
+    """The arguments of :meth:`Applier.apply`, the LSNs and size of its large commits, and the tables to stream."""
 
-    table_id: int
-    deleted: list[ColumnRows] = field(default_factory=list)
-    rows: list[ColumnRows] = field(default_factory=list)
-    replaced: list[ColumnRows] = field(default_factory=list)
-    count: int = 0
-
-
-def _is_large_batch(commits: Iterable[Commit]) -> bool:
-    """Return True if the commits are large in rows or Arrow bytes. The size of compressed redo is no guide."""
-    parts = [part for commit in commits for change in commit.changes for part in (change.upserts, change.deletes)]
-    size_bytes = sum([part.table.nbytes for part in parts if isinstance(part, ColumnRows)])
-    return size_bytes > _LARGE_BATCH_BYTES or sum(map(len, parts)) > _LARGE_BATCH_ROWS
+    commits: Sequence[Commit]
+    counters: bytes | None
+    urgent: bool
+    merged: Collection[str]
+    large: Collection[int]
+    large_bytes: int
+    streamed: Collection[int]
 
 
-def _merge_columnar_changes(changes: Sequence[TableChange]) -> Iterator[TableChange | _ColumnarChange]:
-    """Merge one commit's columnar changes, which touch distinct keys: each DuckDB statement takes milliseconds."""
-    by_table: dict[int, _ColumnarChange] = {}
-    for change in changes:
-        parts = [part for part in (change.upserts, change.deletes) if len(part)]
-        if not parts or not all(isinstance(part, ColumnRows) for part in parts):
-            yield change
-            continue
-        merged = by_table.get(change.table_id)
-        if merged is not None and merged.count + len(change.upserts) + len(change.deletes) > CHANGE_ROWS:
-            yield by_table.pop(change.table_id)
-            merged = None
-        if merged is None:
-            merged = by_table[change.table_id] = _ColumnarChange(change.table_id)
-        merged.count += len(change.upserts) + len(change.deletes)
-        if isinstance(change.deletes, ColumnRows):
-            merged.deleted.append(change.deletes)
-        if isinstance(change.upserts, ColumnRows):
-            merged.rows.append(change.upserts)
-            if change.before is None or change.before.upserts is not None:
-                merged.replaced.append(change.upserts)
-    yield from by_table.values()
+def _measure_tables(commits: Sequence[Commit]) -> Counter[int]:
+    """Return the size of the commits' changes by table id. The size of compressed redo is no guide."""
+    sizes = Counter[int]()
+    for commit in commits:
+        for change in commit.changes:
+            sizes[change.table_id] += measure_change(change)
+    return sizes
 
 
 class Applier:
     """Applies commits. `applied_lsn` is always that of the last commit in DuckDB, and `catalog` matches it."""
 
-    def __init__(self, column_store: ColumnStore, failed_before: range = range(0)) -> None:
-        """Load the applied state from the file. See :class:`CrashedTables` for `failed_before`."""
+    def __init__(
+        self, column_store: ColumnStore, failed_before: range = range(0), large_rows: int = sys.maxsize
+    ) -> None:
+        """Load the applied state from the file. See :class:`CrashedTables` for `failed_before`.
+
+        A table loses its indexes when it grows to `large_rows`.
+        """
         self._column_store = column_store
         self.applied_lsn = column_store.applied_lsn()
         self.catalog: Catalog = column_store.catalog()
@@ -106,10 +96,10 @@ class Applier:
         self._stored_case_version = self.case_stats.version
         self.crashed = CrashedTables(column_store.meta("crashed_tables"), failed_before)
         self._stored_crashed_ids = self.crashed.ids
-        #: Id of the table being applied, to which a failure is attributed.
-        self._current_table_id: int | None = None
-        #: The number of indexes of each table that the open transaction has changed.
-        self._changed_tables: dict[int, int] = {}
+        self.indexes = LocalIndexes(column_store, self.catalog, large_rows)
+        self.sorted_keys = SortedKeys(column_store)
+        #: The tables that the open transaction has changed.
+        self._changed_tables: dict[int, Table] = {}
         self.rows_since_checkpoint = 0
         #: Estimated total number of rows at the last checkpoint.
         self.checkpointed_rows = sum(column_store.table_rows().values())
@@ -128,7 +118,7 @@ class Applier:
     def stage_schema_change(self, change: SchemaChange) -> None:
         """Execute a schema change that is not logged yet, and leave the transaction open.
 
-        Either :meth:`apply` with that change or :meth:`rollback_schema_change` must follow.
+        Either :meth:`apply` with that change or :meth:`rollback_schema_change` must follow. No delta may exist.
 
         Raises:
             duckdb.Error: if a statement fails. Nothing has changed then.
@@ -148,58 +138,128 @@ class Applier:
         self._staged_change = None
         self._column_store.roll_back()
 
-    def apply(self, commits: Sequence[Commit], counters: bytes | None, *, urgent: bool = True) -> None:
+    def apply(
+        self, commits: Sequence[Commit], counters: bytes | None, *, urgent: bool = True, merged: Collection[str] = ()
+    ) -> None:
         """Apply `commits` (ascending, all after `applied_lsn`) as one transaction.
 
         `counters` is the encoded AUTO_INCREMENT state after them, or None if unchanged. Unless `urgent` is set, the
-        thread regularly yields the GIL to the event loop.
+        thread regularly yields the GIL to the event loop. The tables whose `storage_name` is in `merged` keep no delta.
 
         Raises:
             UnappliableError: if DuckDB rejects the batch. The column store is unchanged but can't be used any more.
         """
+        large = {commit.lsn: commit for commit in commits if is_large(commit)}
+        sizes = _measure_tables(list(large.values()))
+        is_streamed = sizes.total() > get_max_delta_bytes(self._column_store)
+        if is_streamed:
+            # If a transaction deletes a row that it has inserted, its COMMIT copies all its rows in memory.
+            self.merge([name for name, delta in self.deltas.items() if delta.table.id in sizes])
+        batch = _Batch(commits, counters, urgent, merged, large, sizes.total(), sizes if is_streamed else ())
         with self._column_store.file.waiting_out_outages():
-            while commits and not self._try_apply(commits, counters, urgent):
+            while commits and not self._try_apply(batch):
                 pass
 
-    def _try_apply(self, commits: Sequence[Commit], counters: bytes | None, urgent: bool) -> bool:
+    @property
+    def deltas(self) -> Mapping[str, Delta]:
+        return self._column_store.deltas
+
+    def merge(self, names: Collection[str] | None = None) -> None:
+        """Merge the deltas of the tables with these storage names, or all deltas. Raises like :meth:`apply`."""
+        store = self._column_store
+        with store.file.waiting_out_outages():
+            while any(names is None or name in names for name in self.deltas):
+                writer = BatchWriter(store, self.indexes, partial(self._layout, self.catalog), self.applied_lsn)
+                is_written = False
+                try:
+                    store.root.execute(parse_cached(store.root, "BEGIN"))
+                    writer.finish(names)
+                    is_written = True
+                    self._commit(writer, may_lack_memory=True)
+                except Exception as error:
+                    self._roll_back()
+                    # A failed COMMIT may have taken effect, and a second merge would duplicate rows.
+                    if is_written or not store.memory.try_raise_for(error):
+                        raise self._describe_failure(error, self.applied_lsn) from error
+
+    def set_indexed(self, table: Table, is_indexed: bool) -> None:
+        """Create or drop the indexes of a table, unless it has changed, or they don't fit the memory limit."""
+        store, name = self._column_store, table.storage_name
+        if self.catalog.tables_by_id.get(table.id) is not table or (name in self.indexes.unindexed) != is_indexed:
+            return
+        self.merge([name])
+        with store.file.waiting_out_outages():
+            try:
+                store.root.execute("BEGIN")
+                if is_indexed:
+                    self.indexes.create(table)
+                else:
+                    self.indexes.drop(name)
+            except duckdb.Error as error:
+                log.warning("failed to change DuckDB's indexes of %s.%s: %s", table.database, table.name, error)
+                self._roll_back()
+                store.memory.run_repeatable(partial(self.indexes.reload, self.catalog))
+                return
+            with store.memory.relaxed():
+                store.root.execute("COMMIT")
+        self.unevictable_bytes = store.unevictable_bytes()
+        self._baseline_bytes = min(self._baseline_bytes, self.unevictable_bytes)
+
+    def sort_keys(self, table: Table, column: str) -> None:
+        """Build a temporary index of a physical column, if the table still needs one."""
+        if self._lacks_indexes(table):
+            self.sorted_keys.build(table, column, self.applied_lsn)
+
+    def _lacks_indexes(self, table: Table) -> bool:
+        return self.catalog.tables_by_id.get(table.id) is table and table.storage_name in self.indexes.unindexed
+
+    def _commit(self, writer: BatchWriter, *, may_lack_memory: bool) -> None:
+        store = self._column_store
+        with (
+            store.memory.relaxed() if may_lack_memory else nullcontext(),
+            store.delta_lock if store.deltas or writer.deltas else nullcontext(),
+        ):
+            store.may_lack_rows |= bool(writer.deltas)  # even a COMMIT that fails may take effect
+            store.root.execute(parse_cached(store.root, "COMMIT"))
+            store.deltas, store.may_lack_rows = writer.deltas, bool(writer.deltas)
+
+    def _roll_back(self) -> None:
+        self._staged_change = None
+        self._column_store.roll_back()
+        for layout in self._layouts.values():
+            self._column_store.memory.run_repeatable(layout.close)
+        self._layouts.clear()
+
+    def _describe_failure(self, error: Exception, last_lsn: int, first_lsn: int = sys.maxsize) -> UnappliableError:
+        first_lsn = min([first_lsn, last_lsn, *(delta.first_lsn for delta in self.deltas.values())])
+        message = f"redo {first_lsn}..{last_lsn} could not be applied: {error}"
+        return UnappliableError(message, range(first_lsn, last_lsn + 1))
+
+    def _try_apply(self, batch: _Batch) -> bool:
         """Apply the batch, or roll back and return False after marking a table crashed or raising the memory limit."""
-        con, memory = self._column_store.root, self._column_store.memory
-        catalog = self.catalog
-        rows = 0
+        store, commits, catalog = self._column_store, batch.commits, self.catalog
+        con, memory, lsns = store.root, store.memory, range(commits[0].lsn, commits[-1].lsn + 1)
+        writer = BatchWriter(store, self.indexes, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed)
         self._changed_tables.clear()
-        table_id: int | None
         try:
             if self._staged_change is None:
                 con.execute(parse_cached(con, "BEGIN"))
-            pending: dict[int, NetChange] = {}
-            large: list[Commit] = []
             for number, commit in enumerate(commits, start=1):
-                if not urgent and not number % _COMMITS_PER_YIELD:
+                if not batch.urgent and not number % _COMMITS_PER_YIELD:
                     yield_gil()
                 if commit.schema is not None:
-                    rows += self._flush(catalog, pending)
-                    self._current_table_id = None
+                    writer.finish(None)
                     catalog = self._change_schema(catalog, commit.schema)
-                changes: Iterable[TableChange | _ColumnarChange] = commit.changes
-                if is_large(commit):
-                    large.append(commit)
-                    changes = _merge_columnar_changes(commit.changes)
-                for change in changes:
-                    if change.table_id in self.crashed.ids:
-                        continue
-                    table_id = self._current_table_id = change.table_id
-                    if isinstance(change, _ColumnarChange):
-                        if table_id in pending:
-                            rows += self._flush(catalog, {table_id: pending.pop(table_id)})
-                        rows += self._change_columns(self._layout(catalog, table_id), change)
-                        continue
-                    if table_id not in pending:
-                        pending[table_id] = self._layout(catalog, table_id).start_net_change()
-                    # A large commit is written in parts, to bound the memory for its Arrow arrays.
-                    if pending[table_id].add(change) >= CHANGE_ROWS:
-                        rows += self._flush(catalog, {table_id: pending.pop(table_id)})
-            rows += self._flush(catalog, pending)
-            self._current_table_id = None
+                if commit.lsn in batch.large:
+                    writer.add_large([one for one in commit.changes if one.table_id not in self.crashed.ids])
+                    continue
+                for change in commit.changes:
+                    if change.table_id not in self.crashed.ids:
+                        writer.add(change)
+            # A delta has the columns of one definition, so a table that has drafts keeps none.
+            merged = {*batch.merged, *(draft.storage_name for draft in catalog.drafts.values())}
+            # Only the batch that has a rejected row can mark its table as crashed.
+            writer.finish(None if self.crashed.may_fail_again(lsns.start) else merged)
             metadata: dict[str, bytes] = {}
             crashed = self.crashed.ids & catalog.tables_by_id.keys()
             if crashed != self._stored_crashed_ids:
@@ -210,43 +270,35 @@ class Applier:
             case_version = self.case_stats.version
             if case_version != self._stored_case_version:
                 metadata["letter_cases"] = self.case_stats.encode(catalog.tables_by_id)
-            if counters is not None:
-                metadata["counters"] = counters
+            if batch.counters is not None:
+                metadata["counters"] = batch.counters
             if metadata:
-                self._column_store.put_meta(metadata)
+                store.put_meta(metadata)
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
             index_bytes = memory.index_bytes
-            with memory.relaxed() if self._may_lack_memory(commits, large) else nullcontext():
-                con.execute(parse_cached(con, "COMMIT"))
+            self._commit(writer, may_lack_memory=self._may_lack_memory(batch, writer))
         except Exception as error:
-            self._staged_change = None
-            self._column_store.roll_back()
-            for layout in self._layouts.values():
-                memory.run_repeatable(layout.close)
-            self._layouts.clear()
-            lsns, table_id = range(commits[0].lsn, commits[-1].lsn + 1), self._current_table_id
-            self._current_table_id = None
+            self._roll_back()
             # A COMMIT that only had no room for its result has taken effect, and must not be repeated.
-            if memory.try_raise_for(error) and memory.run_repeatable(self._column_store.applied_lsn) < lsns.start:
-                return False
-            if table_id is not None and self.crashed.should_mark_crashed(error, lsns):
+            if not (memory.try_raise_for(error) and memory.run_repeatable(store.applied_lsn) < lsns.start):
+                if (table_id := writer.table_id) is None or not self.crashed.should_mark_crashed(error, lsns):
+                    raise self._describe_failure(error, commits[-1].lsn, lsns.start) from error
                 self.crashed.add(table_id)
                 table = catalog.tables_by_id.get(table_id)
                 name = f"table {table_id}" if table is None else f"{table.database}.{table.name}"
                 log.error("%s is marked as crashed (1194), its rows can't be applied: %s", name, error)
-                return False
-            message = f"redo {lsns.start}..{lsns.stop - 1} could not be applied: {error}"
-            raise UnappliableError(message, lsns) from error
+            memory.run_repeatable(partial(self.indexes.reload, self.catalog))
+            return False
         self._staged_change = None
         self.crashed.ids = self._stored_crashed_ids = crashed
         self._stored_irregular_version, self._stored_case_version = irregular_version, case_version
         catalog_changes, self.catalog = catalog is not self.catalog, catalog
         self.applied_lsn = commits[-1].lsn
         self.applied_time_us = commits[-1].commit_time_us
-        self.rows_since_checkpoint += rows
-        self.rows_applied += rows
+        self.rows_since_checkpoint += writer.rows
+        self.rows_applied += writer.rows
         self.batches += 1
         has_many_rows = self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK
         if catalog_changes or has_many_rows or memory.index_bytes > index_bytes:
@@ -254,7 +306,7 @@ class Applier:
             self.unevictable_bytes = self._column_store.unevictable_bytes()
         return True
 
-    def _may_lack_memory(self, commits: Sequence[Commit], large: Sequence[Commit]) -> bool:
+    def _may_lack_memory(self, batch: _Batch, writer: BatchWriter) -> bool:
         """Return True if the COMMIT may exceed the memory limit.
 
         Changing the limit makes DuckDB release all free pages, which slows bulk work by a tenth. Querying memory use
@@ -262,8 +314,10 @@ class Applier:
         """
         if self._column_store.has_open_cursors:
             return True
-        indexes = sum(self._changed_tables.values())
-        if any([commit.schema is not None for commit in commits]) or _is_large_batch(large):
+        indexed = [table for table in self._changed_tables.values() if table.storage_name not in self.indexes.unindexed]
+        commits, indexes = batch.commits, sum([len(table.indexes) + (table.primary is None) for table in indexed])
+        is_big = writer.rows > _LARGE_BATCH_ROWS or batch.large_bytes + writer.merged_bytes > _LARGE_BATCH_BYTES
+        if is_big or any([commit.schema is not None for commit in commits]):
             return not self._column_store.has_headroom(indexes)
         needed_bytes = self.unevictable_bytes + sum([commit.size_bytes for commit in commits])
         return not self._column_store.memory.is_ample(needed_bytes, indexes)
@@ -284,13 +338,14 @@ class Applier:
         return self._column_store.oldest_read_start_s
 
     def prepare_checkpoint(self) -> None:
-        """Commit the metadata that a checkpoint must contain.
+        """Commit the deltas and the metadata that a checkpoint must contain.
 
         A checkpoint drops deleted rows only if no open transaction predates the last commit, so the caller may want to
         wait between this call and :meth:`checkpoint`.
         """
         if self._prepared_lsn == self.applied_lsn:
             return
+        self.merge()
         con = self._column_store.root
         with self._column_store.file.waiting_out_outages(), self._column_store.memory.relaxed():
             con.execute("BEGIN")
@@ -308,10 +363,14 @@ class Applier:
         """
         self.prepare_checkpoint()
         with self._column_store.file.waiting_out_outages():
-            self._column_store.checkpoint()
+            self._column_store.memory.run_repeatable(partial(self.sorted_keys.prepare_checkpoint, self._lacks_indexes))
+            tasks = min(1 + self.rows_since_checkpoint // _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS)
+            self._column_store.checkpoint(0 if self.sorted_keys.indexes else tasks)
         self.rows_since_checkpoint = 0
         self._baseline_bytes = self.unevictable_bytes = self._column_store.unevictable_bytes()
-        self.checkpointed_rows = sum(self._column_store.memory.run_repeatable(self._column_store.table_rows).values())
+        estimates = self._column_store.memory.run_repeatable(self._column_store.table_rows)
+        self._column_store.memory.run_repeatable(partial(self.indexes.recount, estimates))
+        self.checkpointed_rows = sum(estimates.values())
         self.checkpointed_time_us = self.applied_time_us
         return self.applied_lsn
 
@@ -340,7 +399,7 @@ class Applier:
         table = catalog.tables_by_id.get(table_id)
         if table is None:
             raise StorageError(f"the redo names table id {table_id}, which the catalog does not have")
-        self._changed_tables[table_id] = len(table.indexes) + (table.primary is None)
+        self._changed_tables[table_id] = table
         if layout is None or layout.table is not table:
             if layout is not None:
                 layout.close()
@@ -348,28 +407,6 @@ class Applier:
                 self._column_store.root, table, self.irregular_values, self.case_stats
             )
         return layout
-
-    def _flush(self, catalog: Catalog, pending: dict[int, NetChange]) -> int:
-        rows = 0
-        for table_id, table_changes in pending.items():
-            self._current_table_id = table_id
-            layout = self._layout(catalog, table_id)
-            replaced, new_rows = table_changes.merge()
-            layout.delete(replaced, avoids_scan=not self._column_store.file.is_complete)
-            layout.insert(new_rows)
-            rows += max(len(replaced), len(new_rows))
-        pending.clear()
-        return rows
-
-    @staticmethod
-    def _change_columns(layout: RowStatements, change: _ColumnarChange) -> int:
-        positions = list(layout.table.key_positions)
-        deleted = [keys.table for keys in change.deleted] + [rows.table.select(positions) for rows in change.replaced]
-        if deleted:
-            layout.delete_columns(ColumnRows(pa.concat_tables(deleted)))
-        if change.rows:
-            layout.insert_columns(ColumnRows(pa.concat_tables([rows.table for rows in change.rows])))
-        return sum(map(len, (*change.rows, *change.deleted)))
 
     def _change_schema(self, catalog: Catalog, change: SchemaChange) -> Catalog:
         if change is not self._staged_change:
@@ -384,6 +421,11 @@ class Applier:
                 self._init_value_stats(table, sorted(sharing, key=lambda old: -old.id), change.statements)
             elif table.id not in catalog.tables_by_id:
                 self._init_value_stats(table, dropped, change.statements)
+                if table.is_rebuild:  # a later drop would block checkpoints for as long as ALTER TABLE reads
+                    self.indexes.drop(table.storage_name)
+        if gone := {table.storage_name for table in dropped}:
+            for name in gone.difference([table.storage_name for table in after.tables_by_id.values()]):
+                self.indexes.forget(name)
         for table in dropped:
             if table.id not in after.tables_by_id:
                 self.case_stats.forget(table.id)

@@ -10,15 +10,19 @@ import asyncio
 import heapq
 import itertools
 import time
-from collections import deque
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from collections import Counter, deque
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
+from typing import TypeVarTuple
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
 from aurora_mysql.redo.record import Commit, SchemaChange
+from aurora_mysql.redo.spilled_changes import is_spilled, measure_change
 from aurora_mysql.util.threads import ThreadPool
 
 #: For this long after a DuckDB read, more reads are expected and the backlog is kept small.
@@ -39,6 +43,10 @@ _POLL_INTERVAL_S = 0.005
 _ROWS_PER_CHUNK = 250
 #: Larger rows count as several, so that row limits also bound bytes.
 _ROW_BYTES = 512
+#: Commits wait while the pending ones take more than 1/N of DuckDB's memory limit, on top of it.
+_PENDING_MEMORY_DIVISOR = 3
+
+_Arguments = TypeVarTuple("_Arguments")
 
 
 def count_commit_rows(commit: Commit) -> int:
@@ -47,6 +55,13 @@ def count_commit_rows(commit: Commit) -> int:
     for change in commit.changes:
         rows += len(change.upserts) + len(change.deletes)
     return max(rows, commit.size_bytes // _ROW_BYTES) if rows else 0
+
+
+def _measure_commit(commit: Commit) -> int:
+    """Return the approximate memory of a commit's rows. The redo of a large one is compressed."""
+    if not is_large(commit):
+        return commit.size_bytes
+    return sum([measure_change(change) for change in commit.changes if not is_spilled(change)])
 
 
 class ApplyQueue:
@@ -73,9 +88,13 @@ class ApplyQueue:
         self._on_applied = on_applied
         self._on_failure = on_failure
         self.pending: deque[Commit] = deque()
-        #: Number of row images in each pending commit.
-        self._rows: deque[int] = deque()
-        self.pending_rows = 0
+        #: The number of row images and the memory of each pending commit.
+        self._sizes: deque[tuple[int, int]] = deque()
+        self.pending_rows = self.pending_bytes = 0
+        self._max_bytes = options.memory_limit_bytes // _PENDING_MEMORY_DIVISOR
+        #: For each `storage_name`, the number of callers for which batches leave no delta.
+        self._kept_merged = Counter[str]()
+        self._jobs: set[asyncio.Task[None]] = set()
         #: The pending commits that the applier has not received yet. Batches are formed on arrival, because visiting
         #: thousands of commits seconds later would miss the CPU cache.
         self._batches: deque[list[Commit]] = deque()
@@ -108,9 +127,10 @@ class ApplyQueue:
         self._task = asyncio.get_running_loop().create_task(self._run(), name="apply-queue")
 
     def add(self, commit: Commit) -> None:
-        rows = count_commit_rows(commit)
+        rows, size_bytes = count_commit_rows(commit), _measure_commit(commit)
         self.pending.append(commit)
-        self._rows.append(rows)
+        self._sizes.append((rows, size_bytes))
+        self.pending_bytes += size_bytes
         self.pending_rows += rows
         self._last_batch_rows += rows
         if self._batches and self._last_batch_rows <= self._options.apply_batch_rows:
@@ -120,6 +140,8 @@ class ApplyQueue:
             self._last_batch_rows = rows
         self._work.set()
         if self.pending_rows >= self._options.apply_soon_rows and self._has_full_batch():
+            self._urgent.set()
+        if 2 * self.pending_bytes > self._max_bytes:
             self._urgent.set()
 
     def record_read(self) -> None:
@@ -136,8 +158,8 @@ class ApplyQueue:
 
     @property
     def has_capacity(self) -> bool:
-        """True while at most `dirty_rows_limit` rows are pending."""
-        return self.pending_rows <= self._options.dirty_rows_limit or not self.pending
+        """True while at most `dirty_rows_limit` rows are pending, and they fit their share of the memory."""
+        return self.pending_rows <= self._options.dirty_rows_limit and self.pending_bytes <= self._max_bytes
 
     @property
     def pressure(self) -> float:
@@ -146,18 +168,76 @@ class ApplyQueue:
     @property
     def is_awaited(self) -> bool:
         """True while a statement waits for the applier."""
-        return bool(self._waiters or self._schema_changes)
+        return bool(self._waiters or self._schema_changes or self._jobs)
 
     async def wait_for_capacity(self) -> None:
         while not self.has_capacity:
-            await self.wait(self.pending[0].lsn)
+            await self.wait(self.pending[0].lsn, ())
 
-    async def wait(self, lsn: int) -> None:
-        """Wait until DuckDB has applied everything up to `lsn`.
+    async def wait(self, lsn: int, tables: Sequence[Table] | None = None) -> None:
+        """Wait until everything up to `lsn` is applied, and none of it is in the deltas of `tables`, by default all.
+
+        Merging a delta scans its table, so name only the tables that will be read without a snapshot.
 
         Raises:
             StorageError: if the applier has failed.
         """
+        await self._wait_until_applied(lsn)
+        if self._list_unmerged(lsn, tables):
+            await self.run(lambda: self._applier.merge(self._list_unmerged(lsn, tables)))
+
+    def _list_unmerged(self, lsn: int, tables: Sequence[Table] | None) -> list[str]:
+        deltas = self._applier.deltas
+        names = deltas if tables is None or not deltas else [table.storage_name for table in tables]
+        return [name for name in names if name in deltas and deltas[name].first_lsn <= lsn]
+
+    @contextmanager
+    def keeping_merged(self, tables: Sequence[Table]) -> Iterator[None]:
+        """Make the batches that begin during the block leave no delta for `tables`."""
+        names = Counter([table.storage_name for table in tables])
+        self._kept_merged += names
+        try:
+            yield
+        finally:
+            self._kept_merged -= names
+
+    async def run(self, work: Callable[[*_Arguments], None], *arguments: *_Arguments) -> None:
+        """Run `work` on the applier's thread between two batches. It continues if the caller is cancelled.
+
+        Raises:
+            StorageError: if the applier has stopped, as it does if `work` fails.
+        """
+
+        async def run_locked() -> None:
+            async with self._apply_lock:
+                with suppress(StorageError):  # raised again below, if the caller still waits
+                    self._check_running()
+                    await self._run_step(partial(work, *arguments))
+
+        job = asyncio.create_task(run_locked(), name="apply-queue")
+        self._jobs.add(job)
+        job.add_done_callback(self._jobs.discard)
+        await asyncio.shield(job)
+        self._check_running()
+
+    async def _run_step(self, work: Callable[[], None]) -> None:
+        if self._failure is not None:
+            raise StorageError("the applier has stopped") from self._failure
+        try:
+            await asyncio.get_running_loop().run_in_executor(self._thread, work)
+        except Exception as error:
+            self._fail(error)
+            raise StorageError("the applier has stopped") from error
+
+    def _check_running(self) -> None:
+        if self._failure is not None or self._closing:
+            raise StorageError("the applier has stopped") from self._failure
+
+    async def _merge_all(self) -> None:
+        if self._applier.deltas:
+            await self._run_step(self._applier.merge)
+
+    async def _wait_until_applied(self, lsn: int) -> None:
         if lsn <= self.applied_lsn:
             return
         if self._failure is not None:
@@ -194,6 +274,7 @@ class ApplyQueue:
         async with self._lock_for_schema_change():
             if self._failure is not None:
                 raise StorageError("the applier has stopped") from self._failure
+            await self._merge_all()
             await run(self._applier.stage_schema_change, change)
             logging = asyncio.ensure_future(commit())
             try:
@@ -217,7 +298,7 @@ class ApplyQueue:
             await run(self._applier.rollback_schema_change)
         # Logging failed or is waiting for the quorum. Unblock the applier; a late commit is applied normally.
         lsn = await logging
-        await self.wait(lsn)
+        await self.wait(lsn, ())
         return lsn
 
     @asynccontextmanager
@@ -237,6 +318,7 @@ class ApplyQueue:
         """
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         async with self.file_lock, self._apply_lock:
+            await self._merge_all()
             await run(self._applier.prepare_checkpoint)
             await self._wait_for_short_reads()
             lsn = await run(self._applier.checkpoint)
@@ -267,6 +349,7 @@ class ApplyQueue:
         self._urgent.set()
         if self._task is not None:
             await self._task
+        await asyncio.gather(*self._jobs)
         self._thread.shutdown(wait=True)
         self._fail_waiters(StorageError("the instance is shutting down"))
 
@@ -280,6 +363,8 @@ class ApplyQueue:
                 await self._wait_for_batch()
                 self._urgent.clear()
                 async with self._apply_lock:
+                    if self._failure is not None:
+                        break
                     if self._batches:
                         await self._apply(self._batches.popleft())
                     freed, self._memory_freed = self._memory_freed, None
@@ -302,6 +387,8 @@ class ApplyQueue:
                 event.set()
 
     def _fail(self, error: Exception) -> None:
+        if self._failure is not None:
+            return
         self._failure = error
         self._fail_waiters(StorageError("the applier has stopped"))
         self._on_failure(error)
@@ -346,7 +433,9 @@ class ApplyQueue:
             late_s = self._options.checkpoint_after_s
             self._overdue_timer = asyncio.get_running_loop().call_later(late_s, self._mark_overdue)
         await self._before_apply(batch[-1].lsn)
-        apply = partial(self._applier.apply, batch, self._counters(), urgent=bool(self._waiters))
+        apply = partial(
+            self._applier.apply, batch, self._counters(), urgent=bool(self._waiters), merged=set(self._kept_merged)
+        )
         await asyncio.get_running_loop().run_in_executor(self._thread, apply)
         count = len(batch)
         # Drop these references so that commits are freed chunk by chunk, not in one long pause.
@@ -357,8 +446,10 @@ class ApplyQueue:
         for number in range(1, count + 1):
             commit = self.pending.popleft()
             chunk.append(commit)
-            rows += self._rows[0]
-            self.pending_rows -= self._rows.popleft()
+            commit_rows, size_bytes = self._sizes.popleft()
+            rows += commit_rows
+            self.pending_rows -= commit_rows
+            self.pending_bytes -= size_bytes
             if rows < _ROWS_PER_CHUNK and number < count:
                 continue
             self.applied_lsn = commit.lsn

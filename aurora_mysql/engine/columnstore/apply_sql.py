@@ -6,17 +6,18 @@ from collections.abc import Sequence
 from typing import Any
 
 import duckdb
+import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import quote, stored_names
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import NetChange
+from aurora_mysql.engine.columnstore.delta import STEP, Delta, build_net_rows, match_keys
 from aurora_mysql.engine.columnstore.statement_cache import evict_statement, parse_cached
 from aurora_mysql.engine.keys import Key, project_normalized
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.case_stats import CaseStats
 from aurora_mysql.engine.rows.duckdb_values import to_duckdb_param
 from aurora_mysql.engine.rows.irregular_values import IrregularValues
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 
 #: Up to this many keys are deleted one by one, which uses DuckDB's index instead of a scan.
@@ -44,13 +45,13 @@ class _ArrowSource:
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         return self._content.__arrow_c_stream__(requested_schema)
 
-    def run(self, sql: str, content: Any) -> None:
+    def run(self, sql: str, content: Any, *parameters: int) -> None:
         """Execute `sql`, which reads `content` under the registered name."""
         schema = self._empty.schema
         # DuckDB assumes that the data matches the registered schema.
         self._content = content if content.schema.equals(schema) else content.cast(schema)
         try:
-            self._con.execute(parse_cached(self._con, sql))
+            self._con.execute(parse_cached(self._con, sql), parameters)
         finally:
             self._content = self._empty
 
@@ -75,7 +76,11 @@ class RowStatements:
         name, stored = f"vol.main.{table.storage_name}", stored_names(table)
         key_names = [f"{table.storage_name}.{quote(stored[n])}" for n in self.arrow.key_names]
         columns = ", ".join(quote(stored[n]) for n in [*self.arrow.names, *self.arrow.hidden_names])
-        self._insert = f"INSERT INTO {name} ({columns}) SELECT {', '.join(self.arrow.selected)} FROM {self._rows.name}"
+        self._insert_from = f"INSERT INTO {name} ({columns}) SELECT {', '.join(self.arrow.selected)} FROM "
+        self._insert = self._insert_from + self._rows.name
+        self._queue = f"aurora_queued_keys_{table.id}"
+        #: The number of rows inserted since the first queued delete, or None if no delete is queued.
+        self._rows_since_queued: int | None = None
         same = " AND ".join(f"{key} = ${number}" for number, key in enumerate(key_names, 1))
         self._delete_one = f"DELETE FROM {name} WHERE {same}"
         self._delete_listed = f"DELETE FROM {name} WHERE {key_names[0]} IN " if len(key_names) == 1 else ""
@@ -102,16 +107,51 @@ class RowStatements:
         else:
             self._keys.run(self._delete, self.arrow.keys(keys))
 
-    def delete_columns(self, keys: ColumnRows) -> None:
-        """Delete rows by keys given in columnar form."""
-        self._keys.run(self._delete, self.arrow.physical_keys(keys))
-
     def insert(self, rows: Sequence[Row]) -> None:
         if rows:
             self._rows.run(self._insert, self.arrow.rows(rows))
 
-    def insert_columns(self, rows: ColumnRows) -> None:
-        self._rows.run(self._insert, self.arrow.to_physical(rows))
+    def replace(self, keys: pa.Table, rows: pa.Table) -> None:
+        """Delete `keys` and insert `rows`, which both have their physical layout."""
+        if len(keys):
+            self._keys.run(self._delete, keys)
+        if len(rows):
+            self._rows.run(self._insert, rows)
+
+    def merge(self, delta: Delta) -> None:
+        if delta.steps == 1:
+            self.replace(delta.keys.drop_columns(STEP), delta.rows.drop_columns(STEP))
+            return
+        con, rows, keys = self._con, "aurora_delta_rows", "aurora_delta_keys"
+        self._keys.run(self._delete, delta.keys.drop_columns(STEP))
+        con.register(rows, delta.rows).register(keys, delta.keys)
+        con.execute(self._insert_from + build_net_rows(rows, keys, self.arrow.key_names))
+        con.unregister(rows).unregister(keys)
+
+    def insert_and_queue_deletes(self, keys: pa.Table, rows: pa.Table) -> None:
+        """Run :meth:`replace`, but leave the deletes to :meth:`delete_queued`. Their keys can spill to disk."""
+        inserted = self._rows_since_queued
+        if len(keys):
+            start = f"CREATE TEMP TABLE {self._queue} AS" if inserted is None else f"INSERT INTO {self._queue}"
+            sql = f"{start} SELECT *, CAST($1 AS BIGINT) AS earlier_rows FROM {self._keys.name}"
+            self._keys.run(sql, keys, inserted or 0)
+        if len(rows):
+            self._rows.run(self._insert, rows)
+        self._rows_since_queued = (inserted or 0) + len(rows)
+
+    def delete_queued(self) -> None:
+        """Delete in one scan the rows that had a key before it was queued.
+
+        The rows that a transaction inserts have the highest row ids, which are consecutive.
+        """
+        name, stored = f"vol.main.{self.table.storage_name}", stored_names(self.table)
+        ((end,),) = self._con.execute(f"SELECT coalesce(max(rowid) + 1, 0) FROM {name}").fetchall()
+        first, self._rows_since_queued = end - self._rows_since_queued, None
+        match = match_keys("t", [stored[key] for key in self.arrow.key_names])
+        self._con.execute(
+            f"DELETE FROM {name} t USING {self._queue} k WHERE {match} AND t.rowid < {first} + k.earlier_rows"
+        )
+        self._con.execute(f"DROP TABLE {self._queue}")
 
     def close(self) -> None:
         """Unregister the Arrow sources and evict the statements from the cache."""

@@ -46,5 +46,9 @@ class CrashedTables:
         again = max(lsns.start, self._failed_before.start) < min(lsns.stop, self._failed_before.stop)
         return again and not isinstance(error, _SYSTEM_ERRORS) and find_file_failure(error) is None
 
+    def may_fail_again(self, lsn: int) -> bool:
+        """Return True if redo from `lsn` on includes some that is replayed after a failure."""
+        return lsn < self._failed_before.stop
+
     def add(self, table_id: int) -> None:
         self.ids |= {table_id}

@@ -12,6 +12,7 @@ client's text only as a parameter, a quoted literal or a quoted name (tests/unit
 
 from __future__ import annotations
 
+import logging
 import math
 import os
 import shutil
@@ -30,6 +31,7 @@ from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore import filesystem
 from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
+from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
@@ -38,6 +40,8 @@ from aurora_mysql.errors import CheckpointBlockedError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import HEADER_BYTES
+
+log = logging.getLogger(__name__)
 
 #: Registers the SQL layer's macros and functions in a new DuckDB instance, before the configuration is locked.
 Bootstrap = Callable[[duckdb.DuckDBPyConnection], None]
@@ -76,6 +80,12 @@ class ColumnStore:
         file: BlockFile | None = None,
     ) -> None:
         self.path = path
+        #: The changes up to `applied_lsn` that the tables lack, by `Table.storage_name`. It is replaced, never changed.
+        self.deltas: Mapping[str, Delta] = {}
+        #: True while a checkpoint could claim commits that the tables lack.
+        self.may_lack_rows = False
+        #: Held while a COMMIT changes `deltas`, and while a snapshot that needs the matching ones begins.
+        self.delta_lock = threading.Lock()
         self.file = file or BlockFile(path, root)
         spill = path.parent / "spill"
         spill.mkdir(exist_ok=True)
@@ -109,6 +119,8 @@ class ColumnStore:
             max_bytes = int(shutil.disk_usage(spill).free * _SPILL_SHARE)
             connection.execute(f"SET max_temp_directory_size = '{max_bytes} bytes'")
         connection.execute(f"ATTACH '{_escape(name_of(path))}' AS vol (RECOVERY_MODE 'no_wal_writes')")
+        # Only :meth:`close` knows whether the tables have all the commits that the file would claim.
+        connection.execute("PRAGMA disable_checkpoint_on_shutdown")
         connection.execute("USE vol")
         connection.execute("SET GLOBAL TimeZone = 'UTC'")
         connection.execute("SET GLOBAL python_enable_replacements = false")
@@ -121,7 +133,7 @@ class ColumnStore:
         for step in bootstrap:
             step(connection)
         connection.execute("SET enable_external_access = false")
-        connection.execute("SET allowed_configs = ['memory_limit']")
+        connection.execute("SET allowed_configs = ['memory_limit', 'max_vacuum_tasks']")
         connection.execute("SET lock_configuration = true")
         #: A cursor outside ``vol``. Inside it, each query would count as a commit newer than all open transactions.
         self._stats_cursor = connection.cursor()
@@ -260,17 +272,21 @@ class ColumnStore:
         with self._pool_lock:
             return next(iter(self._borrowed.values()), math.inf)
 
-    def checkpoint(self) -> None:
+    def checkpoint(self, vacuum_tasks: int = 1) -> None:
         """Write all applied changes to the file. Call on the applier thread.
+
+        DuckDB compacts up to `vacuum_tasks` runs of row groups in each table, which changes their row ids.
 
         Raises:
             CheckpointHeldUpError: while an open transaction predates a schema change, or if the disk is too full. A
                 checkpoint that fails halfway would leave DuckDB unusable.
         """
+        assert not self.deltas, "a checkpoint has all changes up to its LSN"
         if shutil.disk_usage(self.path.parent).free < self.unevictable_bytes() + _CHECKPOINT_BYTES:
             raise CheckpointBlockedError("the disk is full: not enough space for a checkpoint")
         try:
             with self.memory.relaxed():
+                self._stats_cursor.execute(f"SET max_vacuum_tasks = {vacuum_tasks}")
                 self._root.execute("CHECKPOINT vol")
         except duckdb.TransactionException as error:
             raise CheckpointBlockedError("an older transaction is open: no checkpoint until it has ended") from error
@@ -278,10 +294,16 @@ class ColumnStore:
         self.memory.run_repeatable(self._eviction_queues.purge)
 
     def close(self) -> None:
+        """Close the file. It reverts to its last checkpoint if a delta is not merged, or DuckDB has failed."""
         with self._pool_lock:
             for cursor in self._pool:
                 cursor.close()
             self._pool.clear()
+        if not self.may_lack_rows:
+            try:
+                self._stats_cursor.execute("SET max_vacuum_tasks = 0; CHECKPOINT vol")
+            except duckdb.Error as error:
+                log.info("the DuckDB file stays at its last checkpoint (%s)", type(error).__name__)
         self._stats_cursor.close()
         self._root.close()
         self.file.close()

@@ -64,7 +64,7 @@ class MemoryLimit:
 
     def _estimate_indexes(self, count: int) -> int:
         """Return the most memory that `count` indexes can take. DuckDB doesn't report their share of the file."""
-        return self._get_file_bytes() + count * _INDEX_OVERHEAD_BYTES
+        return self._get_file_bytes() + count * _INDEX_OVERHEAD_BYTES if count else 0
 
     def try_raise_for(self, error: Exception) -> bool:
         """Double the limit and return True if `error` is a lack of memory. The end of :meth:`relaxed` resets it."""

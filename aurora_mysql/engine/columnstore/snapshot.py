@@ -15,10 +15,11 @@ from typing import Any, NamedTuple
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type, quote, view_query
+from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type, quote, stored_names
 from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.delta import Delta, build_net_rows, match_keys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
@@ -47,6 +48,30 @@ def describe(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str]]:
     return [d[0] for d in description], [str(d[1]) for d in description]
 
 
+def _select_collated(layout: ArrowLayout) -> str:
+    """Return the select list for Arrow rows. Translated queries rely on the columns' collations, and Arrow has none."""
+    collations = {column.name: duckdb_collation(column.type) for column in layout.table.columns}
+    return ", ".join(
+        f"{item} COLLATE {collation} AS {item}" if (collation := collations.get(column)) else item
+        for column, item in zip([*layout.names, *layout.hidden_names], layout.selected, strict=True)
+    )
+
+
+def _overlay_delta(slots: ArrowSlots, delta: Delta, source: str) -> str:
+    """Return a relation that has the rows of the relation `source` with the changes of `delta`."""
+    layout = ArrowLayout(delta.table)
+    keys = slots.put(f"aurora_delta_keys_{delta.table.id}", delta.keys)
+    rows = slots.put(f"aurora_delta_rows_{delta.table.id}", delta.rows)
+    names = ", ".join(f"b.{quote(name)}" for name in [*layout.names, *layout.hidden_names])
+    kept = f"SELECT {names} FROM {source} b ANTI JOIN {keys} k ON {match_keys('b', layout.key_names)}"
+    return f"({kept} UNION ALL SELECT {_select_collated(layout)} FROM {build_net_rows(rows, keys, layout.key_names)})"
+
+
+def put_rows(slots: ArrowSlots, layout: ArrowLayout, rows: pa.Table) -> str:
+    """Return a relation that has physical `rows`, to be read in place of their table."""
+    return f"(SELECT {_select_collated(layout)} FROM {slots.put(f'aurora_base_{layout.table.id}', rows)})"
+
+
 def install_overlay(
     slots: ArrowSlots,
     table: Table,
@@ -58,16 +83,10 @@ def install_overlay(
     """Overlay `images` (None if deleted) on the table, on temporary rows `base` or on the relation `source`, in the
     open transaction of the slots' cursor."""
     name = table.physical_name
-    # Translated queries rely on the collations of the physical columns, and Arrow has none.
-    collations = {column.name: duckdb_collation(column.type) for column in table.columns}
-    names = [*layout.names, *layout.hidden_names]
-    selected = ", ".join(
-        f"{item} COLLATE {collation} AS {item}" if (collation := collations.get(column)) else item
-        for column, item in zip(names, layout.selected, strict=True)
-    )
+    names, selected = [*layout.names, *layout.hidden_names], _select_collated(layout)
     source = source or f"vol.main.{name}"
     if base is not None:
-        source = f"(SELECT {selected} FROM {slots.put(f'aurora_base_{table.id}', base.arrow())})"
+        source = put_rows(slots, layout, base.arrow())
     query = f"SELECT {', '.join(f'b.{quote(n)}' for n in names)} FROM {source} b"
     keys = [f"b.{quote(n)}" for n in layout.key_names]
     compares = 0 < len(images) <= _MAX_COMPARED_KEYS and len(keys) == 1 and pa.types.is_integer(layout.key_types[0])
@@ -121,6 +140,7 @@ class Snapshot:
     means that an error or a KILL ended the DuckDB transaction. `base_lsn` can exceed `lsn` after reopening, or if
     DuckDB was one schema change ahead. `newer_tables` have changed in between, and can be read only from copies.
     `sources` has the relations of those copies, and of the tables that were altered in place after `catalog`.
+    `deltas` has the changes up to `base_lsn` that the tables in the DuckDB transaction lack.
     """
 
     lsn: int
@@ -128,15 +148,21 @@ class Snapshot:
     cursor: duckdb.DuckDBPyConnection
     pending: Sequence[Commit]
     catalog: Catalog
+    slots: ArrowSlots
+    deltas: Mapping[str, Delta]
     overlays: dict[int, Overlay] = field(default_factory=dict)
     broken: bool = False
     newer_tables: frozenset[int] = frozenset()
     sources: dict[int, str] = field(default_factory=dict)
     _images: dict[int, dict[Key, Row | None]] = field(default_factory=dict)
 
-    def get_source(self, table: Table) -> str:
-        """Return the relation that has the table's rows, apart from its :meth:`images`."""
-        return self.sources.get(table.id) or f"vol.main.{table.physical_name}"
+    def get_source(self, table: Table, candidates: str = "") -> str:
+        """Return the relation that has the table's rows, apart from its :meth:`images`. Call on a worker thread.
+
+        `candidates` is a relation with those rows of DuckDB's table that the caller needs.
+        """
+        source, delta = candidates or f"vol.main.{table.physical_name}", self.deltas.get(table.storage_name)
+        return self.sources.get(table.id) or (source if delta is None else _overlay_delta(self.slots, delta, source))
 
     def use_source(self, table: Table, relation: str, images: dict[Key, Row | None]) -> None:
         """Read a table from another relation, to which `images` must be added."""
@@ -149,11 +175,21 @@ class Snapshot:
         return None if table.stored is None or old is None or old.is_rebuild else old
 
     def follow_alter(self, table: Table, old: Table, added: Mapping[str, AddedValue]) -> None:
-        """Make `table` readable from the rows of its earlier definition `old` and the columns `added` since."""
+        """Make `table` readable from the rows of its earlier definition `old` and the columns `added` since.
+
+        Call on a worker thread.
+        """
         names, values = [*old.stored_columns, *added], tuple(one.value for one in added.values())
         pick = make_picker([names.index(name) for name in table.stored_columns])
         images = {key: row and pick((*row, *values)) for key, row in self.images(TableKeys(old)).items()}
-        self.use_source(table, f"({view_query(table, {name: one.sql for name, one in added.items()})})", images)
+        source, items = f"vol.main.{table.storage_name}", {name: one.sql for name, one in added.items()}
+        if (delta := self.deltas.get(table.storage_name)) is not None:
+            source = self.get_source(delta.table)
+            items |= {stored: f"o.{quote(name)}" for name, stored in stored_names(delta.table).items()}
+        selected = [
+            f"{items.get(stored, quote(stored))} AS {quote(name)}" for name, stored in stored_names(table).items()
+        ]
+        self.use_source(table, f"(SELECT {', '.join(selected)} FROM {source} o)", images)
 
     def images(self, keys: TableKeys) -> dict[Key, Row | None]:
         """Return the table's committed rows that are visible in this snapshot but missing from DuckDB."""
@@ -180,18 +216,26 @@ def collect_images(keys: TableKeys, commits: Iterable[Commit], after_lsn: int, u
 
 
 def open_snapshot(store: ColumnStore, lsn: int, pending: Sequence[Commit], catalog: Catalog) -> Snapshot:
-    """Open a snapshot at `lsn`, on a worker thread. `pending` has the commits that DuckDB may not have yet.
-
-    DuckDB takes its snapshot at the first table access, so reading `aurora_applied` both pins it and gives its LSN.
-    """
+    """Open a snapshot at `lsn`, on a worker thread. `pending` has the commits that DuckDB may not have yet."""
     cursor = store.borrow()
     try:
-        cursor.execute(parse_cached(cursor, "BEGIN"))
-        base_lsn = int(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0])
+        base_lsn, deltas = _begin(store, cursor)
     except duckdb.Error:
         store.release(cursor, reusable=False)
         raise
-    return Snapshot(lsn, base_lsn, cursor, [c for c in pending if base_lsn < c.lsn <= lsn], catalog)
+    return Snapshot(
+        lsn, base_lsn, cursor, [c for c in pending if base_lsn < c.lsn <= lsn], catalog, store.get_slots(cursor), deltas
+    )
+
+
+def _begin(store: ColumnStore, cursor: duckdb.DuckDBPyConnection) -> tuple[int, Mapping[str, Delta]]:
+    """Begin a transaction, and return its LSN and its deltas.
+
+    DuckDB takes its snapshot at the first table access, so reading `aurora_applied` both pins it and gives its LSN.
+    """
+    cursor.execute(parse_cached(cursor, "BEGIN"))
+    with store.delta_lock:
+        return int(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0]), store.deltas
 
 
 def reopen_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:
@@ -201,8 +245,7 @@ def reopen_snapshot(store: ColumnStore, snapshot: Snapshot) -> None:
     store.get_slots(cursor).clear()
     snapshot.overlays.clear()
     snapshot.sources.clear()
-    cursor.execute(parse_cached(cursor, "BEGIN"))
-    snapshot.base_lsn = int(cursor.execute(parse_cached(cursor, _APPLIED)).fetchall()[0][0])
+    snapshot.base_lsn, snapshot.deltas = _begin(store, cursor)
     snapshot.broken = False
 
 

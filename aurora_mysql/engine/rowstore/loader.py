@@ -98,7 +98,7 @@ class TableLoader:
                 rows += count_rows(change)
                 if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
-            await self._apply_queue.wait(stored.bulk_lsn)
+            await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
             filler = native.begin_load()
             await self._workers.run_steps(self._encode(stored, store, native), filler.load)
             await self._workers.run(filler.finish)
@@ -109,7 +109,7 @@ class TableLoader:
     async def _count_rows(self, stored: TableRows) -> None:
         """Update the table's size once DuckDB has its last bulk change."""
         lsn, sql = stored.bulk_lsn, f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}"
-        await self._apply_queue.wait(lsn)
+        await self._apply_queue.wait(lsn, [stored.keys.table])
         stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
 
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:

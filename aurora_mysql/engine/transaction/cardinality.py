@@ -101,7 +101,7 @@ class Cardinalities:
     ) -> int:
         engine, changes = tx.engine, tx.engine.row_store.changes
         changed_rows, prefixes, distinct = changes.get_changed_rows(table.id), _list_prefixes(table), {}
-        await engine.apply_queue.wait(changes.last_lsn(table.id))
+        await engine.apply_queue.wait(changes.last_lsn(table.id), [table])
         rows: int = (await fetch(f"SELECT count(*) FROM {table.storage_name}"))[0][0]
         if prefixes and rows > 1:
             for number, *found in await fetch(_build_query(table, prefixes, sample_rows / rows)):

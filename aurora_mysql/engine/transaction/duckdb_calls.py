@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
 import duckdb
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -20,12 +21,18 @@ _T = TypeVar("_T")
 _LATER = re.compile(r"does not exist|not found in FROM clause|does not have a column")
 
 
-async def with_cursor(tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T]) -> _T:
-    """Run :func:`call_duckdb` with a cursor that sees DuckDB's newest state.
+async def with_cursor(
+    tx: Transaction, work: Callable[[duckdb.DuckDBPyConnection], _T], tables: Sequence[Table] | None = None
+) -> _T:
+    """Run :func:`call_duckdb` with a cursor that sees all applied commits of `tables`, by default those that `tx` uses.
 
     If DuckDB runs out of memory, `work` is repeated once the applier has made room, and again for as long as it loads
     more index blocks. Then it fails with error 1041.
     """
+    if deltas := tx.engine.column_store.deltas:
+        if tables is None:
+            tables = [delta.table for delta in deltas.values() if delta.table.id in tx.handle.list_tables()]
+        await tx.engine.apply_queue.wait(tx.engine.applied_lsn, tables)
     memory, index_bytes = tx.engine.column_store.memory, -1
     while True:
         try:

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import ExitStack, asynccontextmanager, suppress
-from functools import partial
+from contextlib import ExitStack, suppress
 from typing import Any, Generic, TypeVar
 
 import duckdb
@@ -17,36 +15,25 @@ from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.engine.columnstore.snapshot import (
-    Overlay,
     QueryResult,
-    Snapshot,
     describe,
-    end_cursor,
-    install_overlay,
 )
-from aurora_mysql.engine.columnstore.statement_cache import parse_cached, prepare_query
-from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.columnstore.statement_cache import prepare_query
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, to_duckdb_param
-from aurora_mysql.engine.rows.own_rows import OwnRows
-from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotLoadedError
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
-from aurora_mysql.engine.transaction.read_view import open_view_snapshot
+from aurora_mysql.engine.transaction.query_cursor import open_cursor
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import counting_input, measure_rows
-from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream
-from aurora_mysql.util.threads import create_on_thread
 
 _T = TypeVar("_T")
 
 #: Rows per batch of a streamed result.
 STREAM_BATCH_ROWS = 2048
-#: A query that takes less time than this has not filled DuckDB's memory.
-_MIN_SPILL_S = 0.02
 
 #: DuckDB types that Arrow represents without conversion.
 _ARROW_NATIVE_TYPES = frozenset(
@@ -123,7 +110,7 @@ async def run_query(
         names, types = describe(cursor)
         return QueryResult(names, types, convert_fetched(cursor.fetchall(), types))
 
-    async with _reading(tx, tables, latest, relations) as cursor:
+    async with open_cursor(tx, sql, params, tables, latest, relations) as cursor:
         return await call_duckdb(tx, cursor, run)
 
 
@@ -134,7 +121,7 @@ async def query_value(tx: Transaction, sql: str, params: Sequence[Any]) -> Any:
         cursor.execute(*prepare_query(cursor, sql, params))
         return convert_fetched(cursor.fetchall(), describe(cursor)[1])[0][0]
 
-    return await with_cursor(tx, run)
+    return await with_cursor(tx, run, ())
 
 
 async def query_columns(
@@ -161,7 +148,7 @@ async def query_columns(
                 rows += batch
         return QueryResult(relation.columns, types, convert_fetched(rows, types))
 
-    async with _reading(tx, tables, latest, relations) as cursor:
+    async with open_cursor(tx, sql, params, tables, latest, relations) as cursor:
         return await call_duckdb(tx, cursor, run)
 
 
@@ -197,7 +184,7 @@ async def query_stream(
     relations: Mapping[str, Any] | None = None,
 ) -> QueryStream:
     """Run :func:`run_query` and stream the result in batches, to bound its memory."""
-    reading = _reading(tx, tables, latest, relations)
+    reading = open_cursor(tx, sql, params, tables, latest, relations)
     cursor = await reading.__aenter__()
 
     def start(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str], list[tuple[Any, ...]]]:
@@ -244,7 +231,7 @@ async def query_encoded(
 
     `encode` runs on a worker thread. The next batch is prefetched, so two are in memory.
     """
-    reading = _reading(tx, tables, latest, relations)
+    reading = open_cursor(tx, sql, params, tables, latest, relations)
     cursor = await reading.__aenter__()
     loop = asyncio.get_running_loop()
     readers = ExitStack()
@@ -342,7 +329,10 @@ async def find_by_columns(
         cursor.execute(*prepare_query(cursor, sql, params))
         return convert_fetched(cursor.fetchall(), describe(cursor)[1])
 
-    async with _reading(tx, [table], latest=True) as cursor:
+    # Only values that are compared without a collation can use an index, and for those `find` runs the same search.
+    plain = [(name, value) for name, value in zip(columns, values, strict=True) if not isinstance(value, str)]
+    search = f"FROM {table.physical_name} WHERE true" + "".join(f" AND {quote(name)} = ?" for name, _ in plain)
+    async with open_cursor(tx, search, [value for _, value in plain], [table], latest=True) as cursor:
         return await call_duckdb(tx, cursor, find)
 
 
@@ -351,124 +341,6 @@ def _bind_value(column: Column, number: int, value: Any) -> tuple[str, Any]:
     if is_wide(column.type):
         return f"CAST(${number} AS BIGNUM)", to_bignum(value)
     return f"${number}", to_duckdb_param(value)
-
-
-@asynccontextmanager
-async def _reading(
-    tx: Transaction, tables: Sequence[Table], latest: bool, relations: Mapping[str, Any] | None = None
-) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-    engine, began_s = tx.engine, time.monotonic()
-    async with _reading_tables(tx, tables, latest) as cursor:
-        for table in tables:
-            if table.id in engine.crashed:  # the applier has marked it since the transaction first used it
-                raise mysql_error(1194, table.name)
-        engine.column_store.scans.add_query([engine.table_sizes.get_last_estimate(table) for table in tables])
-        for name, relation in (relations or {}).items():
-            cursor.register(name, relation)
-        try:
-            yield cursor
-        finally:
-            # DuckDB refuses other work on a cursor whose result has not been fetched to its end.
-            engine.abandoned_queries.run_when_idle(cursor, cursor.abort)
-            for name in relations or ():
-                engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
-    if time.monotonic() - began_s > _MIN_SPILL_S:
-        await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
-
-
-@asynccontextmanager
-async def _reading_tables(
-    tx: Transaction, tables: Sequence[Table], latest: bool
-) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-    engine = tx.engine
-    for table in tables:
-        await tx.use_table(table)
-    # A query that reads no table only computes expressions. As in InnoDB, it must not open the read view.
-    if tables and tx.keeps_view and not latest:
-        snapshot = await open_view_snapshot(tx, tables)
-        try:
-            await _refresh_overlays(tx, snapshot, tables)
-            yield snapshot.cursor
-        finally:
-            if snapshot.cursor in engine.abandoned_queries:
-                engine.read_views.abandon(tx.id, snapshot)
-        return
-    last_lsn = max((engine.row_store.changes.last_lsn(t.id) for t in tables), default=0)
-    if last_lsn > engine.applied_lsn:
-        await engine.apply_queue.wait(last_lsn)
-    is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
-    own: list[tuple[Table, dict[Key, Row | None]]] = []
-    for table in tables:
-        images: dict[Key, Row | None] = {}
-        for other in engine.native.core.list_writers(table.id) if is_dirty else ():
-            if other.id != tx.id:
-                await OwnRows(other, engine.keys_of(table)).collect_images(images)
-        if tx.has_writes:
-            await tx.own_rows(table).collect_images(images)
-        if images or table.temporary:
-            own.append((table, images))
-    cursor = await _borrow_with_overlay(tx, own)
-    try:
-        yield cursor
-    finally:
-        end: Callable[[], object] = partial(engine.column_store.release, cursor)
-        if own:
-            end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor)
-        engine.abandoned_queries.run_when_idle(cursor, end)
-
-
-async def _borrow_with_overlay(
-    tx: Transaction, own: Sequence[tuple[Table, dict[Key, Row | None]]]
-) -> duckdb.DuckDBPyConnection:
-    """Borrow a cursor that sees the given uncommitted rows of each table."""
-    engine = tx.engine
-    if not own:
-        return engine.column_store.borrow()
-    overlays = [(table, engine.layout_of(table), images, _find_base(tx, table)) for table, images in own]
-    end = partial(end_cursor, engine.column_store)
-
-    def prepare() -> duckdb.DuckDBPyConnection:
-        cursor = engine.column_store.borrow()
-        try:
-            cursor.execute(parse_cached(cursor, "BEGIN"))
-            for table, layout, images, base in overlays:
-                install_overlay(engine.column_store.get_slots(cursor), table, layout, images, base)
-        except BaseException:
-            end(cursor)
-            raise
-        return cursor
-
-    return await create_on_thread(engine.executor, prepare, end)
-
-
-def _find_base(tx: Transaction, table: Table) -> TemporaryRows | None:
-    """Return the committed rows of a temporary table, or None for any other table."""
-    return tx.ctx.temporary.require_rows(table) if table.temporary else None
-
-
-async def _refresh_overlays(tx: Transaction, snapshot: Snapshot, tables: Sequence[Table]) -> None:
-    engine = tx.engine
-    stale = []
-    for table in tables:
-        own, base = tx.own_rows(table), _find_base(tx, table)
-        version = (own.native.version, 0 if base is None else base.version)
-        overlay = snapshot.overlays.get(table.id)
-        if overlay is not None and overlay.version == version:
-            continue
-        images = dict(snapshot.images(own.keys))
-        await own.collect_images(images)
-        if images or overlay is not None or base is not None or table.id in snapshot.sources:
-            stale.append((table, engine.layout_of(table), images, base, version))
-    if stale:
-        slots = engine.column_store.get_slots(snapshot.cursor)
-
-        def install(cursor: duckdb.DuckDBPyConnection) -> None:
-            for table, layout, images, base, version in stale:
-                snapshot.overlays[table.id] = Overlay(None)
-                install_overlay(slots, table, layout, images, base, snapshot.get_source(table))
-                snapshot.overlays[table.id] = Overlay(version)
-
-        await call_duckdb(tx, snapshot.cursor, install)
 
 
 def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> duckdb.DuckDBPyRelation:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 import duckdb
 
@@ -58,7 +58,7 @@ async def take_view(tx: Transaction) -> int:
         return lsn
     engine = tx.engine
     while engine.row_store.bulk_lsn > engine.applied_lsn:
-        await engine.apply_queue.wait(engine.row_store.bulk_lsn)
+        await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
     if not tx.active:
         raise mysql_error(1317)
     return _open_view(tx)
@@ -94,15 +94,19 @@ def sees_newest(tx: Transaction, tables: Sequence[Table]) -> bool:
     return all(changed_lsn(table.id) <= lsn for table in tables)
 
 
-async def open_view_snapshot(tx: Transaction, tables: Sequence[Table]) -> Snapshot:
-    """Return the snapshot of the read view, ready for reading `tables`.
+async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up: Collection[int] = ()) -> Snapshot:
+    """Return the snapshot of the read view, ready for reading `tables`. Those with ids in `looked_up` aren't scanned.
 
     Raises:
         MySQLError: 1412 if DuckDB can no longer show one of the tables as of the view; 1317.
     """
     engine = tx.engine
     engine.apply_queue.record_read()
-    snapshot = await engine.read_views.open(tx.id, await take_view(tx))
+    lsn = await take_view(tx)
+    if engine.read_views.get_snapshot(tx.id) is None:
+        # Overlaying a delta would slow each scan down.
+        await engine.apply_queue.wait(engine.applied_lsn, [table for table in tables if table.id not in looked_up])
+    snapshot = await engine.read_views.open(tx.id, lsn)
     if snapshot is None:
         raise mysql_error(1317)
     # If DuckDB is ahead of the view, a table may have changed under its earlier id. It is then copied from the reserve,
@@ -142,7 +146,10 @@ async def _require_definition(tx: Transaction, snapshot: Snapshot, table: Table)
             added = await with_cursor(tx, lambda cursor: read_added_values(cursor, table, old))
         except duckdb.CatalogException:  # the table has been dropped meanwhile
             raise mysql_error(1412) from None
-    snapshot.follow_alter(table, old, added)
+    loop = asyncio.get_running_loop()
+    following = loop.run_in_executor(tx.engine.executor, snapshot.follow_alter, table, old, added)
+    tx.engine.abandoned_queries.add(snapshot.cursor, following)  # in case this task is cancelled
+    await asyncio.shield(following)
 
 
 async def _restore(tx: Transaction, snapshot: Snapshot, table: Table) -> None:

@@ -9,6 +9,7 @@ import duckdb
 from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.client_session import note_duckdb_reason
+from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.keys import Key, TableKeys
@@ -22,6 +23,8 @@ from aurora_mysql.engine.transaction.read_view import open_view_snapshot, take_v
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
+
+Fetch = Callable[[duckdb.DuckDBPyConnection], list[Row]]
 
 
 async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
@@ -61,7 +64,9 @@ async def get_from_duckdb(tx: Transaction, table: Table, normal: Key) -> Row | N
     images = snapshot.images(keys)
     if normal in images:
         return images[normal]
-    rows = await call_duckdb(tx, snapshot.cursor, lambda c: _fetch_key(c, keys, normal, snapshot.get_source(table)))
+    rows = await call_duckdb(
+        tx, snapshot.cursor, await prepare_key_fetch(tx, table, table.key_columns, normal, snapshot)
+    )
     return _first_row(stored, normal, rows)
 
 
@@ -118,7 +123,7 @@ def get_stored(tx: Transaction, table: Table) -> TableRows:
 async def wait_for_bulk_changes(tx: Transaction, table: Table) -> TableRows:
     """Wait until DuckDB has the table's bulk changes, and return the table's state in the row store."""
     while (stored := get_stored(tx, table)).bulk_lsn > tx.engine.applied_lsn:
-        await tx.engine.apply_queue.wait(stored.bulk_lsn)
+        await tx.engine.apply_queue.wait(stored.bulk_lsn, ())
     return stored
 
 
@@ -145,29 +150,44 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
     recent = (await wait_for_bulk_changes(tx, table)).unapplied.index_rows()
     if normal in recent:
         return recent[normal]
-    stored, rows = await fetch_applied(tx, table, lambda cursor: _fetch_key(cursor, keys, normal))
+    stored, rows = await fetch_applied(tx, table, await prepare_key_fetch(tx, table, table.key_columns, normal))
     recent = stored.unapplied.index_rows()
     return recent[normal] if normal in recent else _first_row(stored, normal, rows)
 
 
-async def fetch_applied(
-    tx: Transaction, table: Table, fetch: Callable[[duckdb.DuckDBPyConnection], list[Row]]
-) -> tuple[TableRows, list[Row]]:
+async def fetch_applied(tx: Transaction, table: Table, fetch: Fetch) -> tuple[TableRows, list[Row]]:
     """Run `fetch` on a state of DuckDB that lacks only the changes that are then in `TableRows.unapplied`."""
     engine = tx.engine
-    while True:
-        stored = await wait_for_bulk_changes(tx, table)
-        applied_lsn = engine.applied_lsn
-        rows = await with_cursor(tx, fetch)
-        is_unmoved = engine.applied_lsn == applied_lsn and stored.bulk_lsn <= applied_lsn
-        if is_unmoved or engine.row_store.changes.last_lsn(table.id) <= applied_lsn:
-            return stored, rows
+    with engine.apply_queue.keeping_merged([table]):
+        while True:
+            stored = await wait_for_bulk_changes(tx, table)
+            applied_lsn = engine.applied_lsn
+            rows = await with_cursor(tx, fetch, [table])
+            is_unmoved = engine.applied_lsn == applied_lsn and stored.bulk_lsn <= applied_lsn
+            if is_unmoved or engine.row_store.changes.last_lsn(table.id) <= applied_lsn:
+                return stored, rows
 
 
-def _fetch_key(cursor: duckdb.DuckDBPyConnection, keys: TableKeys, normal: Key, source: str = "") -> list[Row]:
-    table = keys.table
+async def prepare_fetch(
+    tx: Transaction, table: Table, column: str, values: Sequence[object], snapshot: Snapshot | None
+) -> Fetch:
+    """Return a function that fetches the rows with `values` in the physical column of a unique key."""
+    await tx.engine.index_keeper.prepare_lookup(table, column)
+    return lambda cursor: tx.engine.sorted_keys.fetch(cursor, table, column, values, snapshot)
+
+
+async def prepare_key_fetch(
+    tx: Transaction, table: Table, columns: Sequence[str], normal: Key, snapshot: Snapshot | None = None
+) -> Fetch:
+    """Return a function that fetches the rows with a normalized value in the whole `columns` of a unique key."""
+    if len(columns) == 1:
+        return await prepare_fetch(tx, table, key_column_name(table, columns[0]), normal, snapshot)
     names = ", ".join(quote(c.name) for c in table.columns)
-    condition = " AND ".join(f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(table.key_columns))
-    sql = f"SELECT {names} FROM {source or 'vol.main.' + table.physical_name} WHERE {condition}"
-    rows: list[Row] = fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in normal]))
-    return rows
+    condition = " AND ".join(f"{quote(key_column_name(table, c))} = ${i + 1}" for i, c in enumerate(columns))
+
+    def fetch(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+        source = f"vol.main.{table.physical_name}" if snapshot is None else snapshot.get_source(table)
+        sql = f"SELECT {names} FROM {source} WHERE {condition}"
+        return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in normal]))
+
+    return fetch

@@ -28,6 +28,7 @@ from aurora_mysql.engine.transaction.row_reads import (
     fetch_applied,
     get_prefetched,
     get_stored,
+    prepare_key_fetch,
     read_latest,
     wait_for_bulk_changes,
 )
@@ -182,7 +183,9 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
         sql = f"SELECT {names} FROM vol.main.{table.physical_name} WHERE {' AND '.join(conditions)}"
         return fetch_all(cursor.execute(parse_cached(cursor, sql), [to_duckdb_param(v) for v in value]))
 
-    stored, rows = await fetch_applied(tx, table, find)
+    has_prefix = any(part.length is not None for part in index.parts)
+    fetch = find if has_prefix else await prepare_key_fetch(tx, table, index.columns, value)
+    stored, rows = await fetch_applied(tx, table, fetch)
     if (row := stored.unapplied.find_unique(index.name, value)) is not None:
         return (row,)
     recent = stored.unapplied.index_rows()

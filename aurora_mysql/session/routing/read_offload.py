@@ -88,7 +88,7 @@ class ReadServer(ConnectionServer):
         params = [diagnostics.token if n in request.tokens else p for n, p in enumerate(request.params)]
         try:
             async with asyncio.timeout(_CATCH_UP_TIMEOUT_S):
-                await engine.apply_queue.wait(request.lsn)
+                await engine.apply_queue.wait(request.lsn, ())
         except (TimeoutError, StorageError):
             writer.write(encode_frame(NOT_NOW, None))
             return

@@ -146,7 +146,7 @@ class TableScan:
     def _read(self, cursor: duckdb.DuckDBPyConnection) -> pa.Table | None:
         table, parts, rows, size_bytes = self._table, [], 0, 0
         if self._reader is None:
-            sql = f"SELECT {', '.join(map(select_column, table.columns))} FROM vol.main.{table.physical_name} t"
+            sql = f"SELECT {', '.join(map(select_column, table.columns))} FROM {self._snapshot.get_source(table)} t"
             if self._is_ordered:
                 sql += f" ORDER BY {', '.join('t.' + quote(key_column_name(table, c)) for c in table.key_columns)}"
             self._reader = iter(self._readers.enter_context(cursor.sql(sql).to_arrow_reader(self._fetch_rows)))

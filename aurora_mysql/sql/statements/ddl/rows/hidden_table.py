@@ -60,7 +60,7 @@ class HiddenTable:
         engine, table = self._engine, self.table
         assert table is not None
         if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
-            await engine.apply_queue.wait(self._lsns.popleft())
+            await engine.apply_queue.wait(self._lsns.popleft(), ())
         if not engine.is_current(table):
             raise StalePlanError("the hidden table is gone")
         change = TableChange(table.id, inserts, deletes, None if deletes else RowsBefore())

@@ -1,0 +1,73 @@
+"""The delta of a large table: its changes that the applier has converted, but not yet merged into DuckDB's table.
+
+Deleting any number of keys from a table without an index scans its key column, so changes are collected first. DuckDB's
+table is always a committed state, just an older one. Deltas exist only in memory, and every checkpoint merges them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+import pyarrow as pa
+
+from aurora_mysql.catalog.duckdb_schema import quote
+from aurora_mysql.catalog.model import Table
+
+#: The name of the column that orders changes. No MySQL name ends with a space.
+STEP = "step "
+#: Each step adds a chunk to the Arrow tables, and a chunk takes kilobytes however few rows it has.
+_MAX_CHUNKS = 64
+
+
+@dataclass(frozen=True, slots=True)
+class Delta:
+    """A sequence of steps, each of which deletes its `keys` and then inserts its `rows`. Snapshots share it.
+
+    Both tables have the layout of `ArrowLayout`, and the column :data:`STEP`. No change is older than `first_lsn`.
+    """
+
+    table: Table
+    first_lsn: int
+    keys: pa.Table
+    rows: pa.Table
+    steps: int = 1
+
+    @classmethod
+    def start(cls, table: Table, lsn: int, keys: pa.Table, rows: pa.Table) -> Delta:
+        return cls(table, lsn, add_step(keys, 0), add_step(rows, 0))
+
+    def extend(self, keys: pa.Table, rows: pa.Table) -> Delta:
+        step = self.steps
+        return replace(self, keys=_append(self.keys, keys, step), rows=_append(self.rows, rows, step), steps=step + 1)
+
+    @property
+    def changed_rows(self) -> int:
+        return max(len(self.keys), len(self.rows))
+
+    @property
+    def size_bytes(self) -> int:
+        return int(self.keys.get_total_buffer_size() + self.rows.get_total_buffer_size())
+
+
+def add_step(table: pa.Table, step: int) -> pa.Table:
+    return table.append_column(STEP, pa.repeat(step, len(table)))
+
+
+def _append(earlier: pa.Table, added: pa.Table, step: int) -> pa.Table:
+    if not len(added):
+        return earlier
+    joined = pa.concat_tables([earlier, add_step(added, step).cast(earlier.schema)])
+    return joined.combine_chunks() if joined.column(0).num_chunks > _MAX_CHUNKS else joined
+
+
+def match_keys(alias: str, key_names: Sequence[str]) -> str:
+    """Return the condition that a row of `alias` has the key of a row of the relation ``k``."""
+    return " AND ".join(f"{alias}.{quote(name)} = k.k{number}" for number, name in enumerate(key_names))
+
+
+def build_net_rows(rows: str, keys: str, key_names: Sequence[str]) -> str:
+    """Return a FROM clause for the rows of a delta that no later step deletes, given its two relations."""
+    step = quote(STEP)
+    last = f"(SELECT * EXCLUDE ({step}), max({step}) AS last_step FROM {keys} GROUP BY ALL)"
+    return f"{rows} r ANTI JOIN {last} k ON {match_keys('r', key_names)} AND k.last_step > r.{step}"

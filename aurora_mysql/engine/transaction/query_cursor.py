@@ -1,0 +1,228 @@
+"""Provides the DuckDB cursor for a query, with overlays for the rows that DuckDB lacks or would have to scan for."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from functools import partial
+from typing import Any
+
+import duckdb
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.columnstore.snapshot import (
+    Overlay,
+    Snapshot,
+    end_cursor,
+    end_snapshot,
+    install_overlay,
+    open_snapshot,
+    put_rows,
+)
+from aurora_mysql.engine.columnstore.statement_cache import parse_cached
+from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rows.own_rows import OwnRows
+from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
+from aurora_mysql.engine.transaction.key_lookups import KeyLookup, find_lookups, read_row_store, read_snapshot
+from aurora_mysql.engine.transaction.read_view import open_view_snapshot
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row
+from aurora_mysql.util.threads import create_on_thread
+
+#: A query that takes less time than this has not filled DuckDB's memory.
+_MIN_SPILL_S = 0.02
+
+
+@asynccontextmanager
+async def open_cursor(
+    tx: Transaction,
+    sql: str,
+    params: Sequence[object],
+    tables: Sequence[Table],
+    latest: bool,
+    relations: Mapping[str, Any] | None = None,
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    """Yield a cursor for the query `sql` only. See `run_query` for the arguments."""
+    engine, began_s = tx.engine, time.monotonic()
+    for table in tables:
+        await tx.use_table(table)
+    lookups = await find_lookups(tx, sql, params, tables)
+    async with _choose_state(tx, tables, latest, lookups) as cursor:
+        for table in tables:
+            if table.id in engine.crashed:  # the applier has marked it since the transaction first used it
+                raise mysql_error(1194, table.name)
+        engine.column_store.scans.add_query(
+            [engine.table_sizes.get_last_estimate(table) for table in tables if table.id not in lookups]
+        )
+        for name, relation in (relations or {}).items():
+            cursor.register(name, relation)
+        try:
+            yield cursor
+        finally:
+            # DuckDB refuses other work on a cursor whose result has not been fetched to its end.
+            engine.abandoned_queries.run_when_idle(cursor, cursor.abort)
+            for name in relations or ():
+                engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
+    if time.monotonic() - began_s > _MIN_SPILL_S:
+        await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
+
+
+def _choose_state(
+    tx: Transaction, tables: Sequence[Table], latest: bool, lookups: Mapping[int, KeyLookup]
+) -> AbstractAsyncContextManager[duckdb.DuckDBPyConnection]:
+    # A query that reads no table only computes expressions. As in InnoDB, it must not open the read view.
+    if tables and tx.keeps_view and not latest:
+        return _reading_view(tx, tables, lookups)
+    is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
+    return _looking_up_newest(tx, tables, lookups, is_dirty) if lookups else _reading_newest(tx, tables, is_dirty)
+
+
+@asynccontextmanager
+async def _reading_view(
+    tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup]
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    snapshot, supplied = await open_view_snapshot(tx, tables, lookups), {}
+    try:
+        for table_id, lookup in lookups.items():
+            rows = await read_row_store(tx, lookup, snapshot.lsn)
+            supplied[table_id] = await read_snapshot(tx, lookup, snapshot) if rows is None else rows
+        await _refresh_overlays(tx, snapshot, tables, supplied)
+        yield snapshot.cursor
+    finally:
+        if snapshot.cursor in tx.engine.abandoned_queries:
+            tx.engine.read_views.abandon(tx.id, snapshot)
+
+
+@asynccontextmanager
+async def _looking_up_newest(
+    tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup], is_dirty: bool
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    """Read both stores at one LSN. Only the tables that DuckDB must serve wait for the applier."""
+    engine, store = tx.engine, tx.engine.column_store
+    in_duckdb = [table for table in tables if table.id not in lookups]
+    while True:
+        lsn, supplied = engine.visible_lsn, {}
+        await engine.apply_queue.wait(_get_last_lsn(tx, in_duckdb), in_duckdb)
+        begin = partial(open_snapshot, store, 0, (), engine.catalog)
+        snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, store))
+        try:
+            is_newest = _get_last_lsn(tx, in_duckdb) <= snapshot.base_lsn
+            lsn = max(engine.visible_lsn if is_newest else lsn, snapshot.base_lsn)
+            for table_id, lookup in lookups.items():
+                if lookup.table in in_duckdb:
+                    supplied[table_id] = await read_snapshot(tx, lookup, snapshot)
+                elif (rows := await read_row_store(tx, lookup, lsn)) is not None:
+                    supplied[table_id] = rows
+                else:
+                    in_duckdb.append(lookup.table)
+            if len(supplied) == len(lookups):
+                await _refresh_overlays(tx, snapshot, tables, supplied, is_dirty)
+                yield snapshot.cursor
+                return
+        finally:
+            engine.read_views.release([snapshot])
+
+
+@asynccontextmanager
+async def _reading_newest(
+    tx: Transaction, tables: Sequence[Table], is_dirty: bool
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    engine = tx.engine
+    # A table without its delta would be at an earlier commit than the others.
+    with engine.apply_queue.keeping_merged(tables if len(tables) > 1 else ()):
+        await engine.apply_queue.wait(_get_last_lsn(tx, tables), tables)
+        own: list[tuple[Table, dict[Key, Row | None]]] = []
+        for table in tables:
+            images: dict[Key, Row | None] = {}
+            await _collect_uncommitted(tx, table, images, is_dirty)
+            if images or table.temporary:
+                own.append((table, images))
+        cursor = await _borrow_with_overlay(tx, own)
+        try:
+            yield cursor
+        finally:
+            end: Callable[[], object] = partial(engine.column_store.release, cursor)
+            if own:
+                end = partial(engine.executor.submit, end_cursor, engine.column_store, cursor)
+            engine.abandoned_queries.run_when_idle(cursor, end)
+
+
+def _get_last_lsn(tx: Transaction, tables: Sequence[Table]) -> int:
+    return max([tx.engine.row_store.changes.last_lsn(table.id) for table in tables], default=0)
+
+
+async def _collect_uncommitted(tx: Transaction, table: Table, images: dict[Key, Row | None], is_dirty: bool) -> None:
+    """Add the transaction's own rows to `images`, and for a dirty read those of the others."""
+    for other in tx.engine.native.core.list_writers(table.id) if is_dirty else ():
+        if other.id != tx.id:
+            await OwnRows(other, tx.engine.keys_of(table)).collect_images(images)
+    if tx.has_writes:
+        await tx.own_rows(table).collect_images(images)
+
+
+async def _borrow_with_overlay(
+    tx: Transaction, own: Sequence[tuple[Table, dict[Key, Row | None]]]
+) -> duckdb.DuckDBPyConnection:
+    """Borrow a cursor that sees the given uncommitted rows of each table."""
+    engine = tx.engine
+    if not own:
+        return engine.column_store.borrow()
+    overlays = [(table, engine.layout_of(table), images, _find_base(tx, table)) for table, images in own]
+    end = partial(end_cursor, engine.column_store)
+
+    def prepare() -> duckdb.DuckDBPyConnection:
+        cursor = engine.column_store.borrow()
+        try:
+            cursor.execute(parse_cached(cursor, "BEGIN"))
+            for table, layout, images, base in overlays:
+                install_overlay(engine.column_store.get_slots(cursor), table, layout, images, base)
+        except BaseException:
+            end(cursor)
+            raise
+        return cursor
+
+    return await create_on_thread(engine.executor, prepare, end)
+
+
+def _find_base(tx: Transaction, table: Table) -> TemporaryRows | None:
+    """Return the committed rows of a temporary table, or None for any other table."""
+    return tx.ctx.temporary.require_rows(table) if table.temporary else None
+
+
+async def _refresh_overlays(
+    tx: Transaction,
+    snapshot: Snapshot,
+    tables: Sequence[Table],
+    supplied: Mapping[int, Sequence[Row]],
+    is_dirty: bool = False,
+) -> None:
+    """Install the overlays that are outdated. `supplied` has committed rows that stand for their whole table."""
+    engine = tx.engine
+    stale = []
+    for table in tables:
+        own, base = tx.own_rows(table), _find_base(tx, table)
+        version = (own.native.version, 0 if base is None else base.version)
+        overlay = snapshot.overlays.get(table.id)
+        if overlay is not None and overlay.version == version and table.id not in supplied:
+            continue
+        images = dict(snapshot.images(own.keys))
+        await _collect_uncommitted(tx, table, images, is_dirty)
+        has_source = table.id in supplied or table.id in snapshot.sources or table.storage_name in snapshot.deltas
+        if images or overlay is not None or base is not None or has_source:
+            stale.append((table, engine.layout_of(table), images, base, version))
+    if stale:
+        slots = engine.column_store.get_slots(snapshot.cursor)
+
+        def install(cursor: duckdb.DuckDBPyConnection) -> None:
+            for table, layout, images, base, version in stale:
+                snapshot.overlays[table.id] = Overlay(None)
+                rows = supplied.get(table.id)
+                source = snapshot.get_source(table) if rows is None else put_rows(slots, layout, layout.rows(rows))
+                install_overlay(slots, table, layout, images, base, source)
+                snapshot.overlays[table.id] = Overlay(version if rows is None else None)
+
+        await call_duckdb(tx, snapshot.cursor, install)

@@ -1,0 +1,156 @@
+"""Test the applier on tables without indexes: deltas, large commits, and temporary indexes."""
+
+import random
+from contextlib import closing
+from dataclasses import replace
+
+import duckdb
+import pytest
+
+from aurora_mysql.catalog.duckdb_schema import create_table_statements
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, CatalogDelta
+from aurora_mysql.engine.columnstore import batch_writer
+from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.apply_sql import RowStatements
+from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.snapshot import end_snapshot, open_snapshot
+from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
+from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.redo.record import Commit, RowsBefore, SchemaChange, TableChange
+from aurora_mysql.redo.spilled_changes import ChangeSpool
+from tests.support.engine_world import ITEMS
+
+ROWS = 3000
+
+
+def open_store(path):
+    return closing(ColumnStore(path / "m.duckdb", threads=2, memory_limit_bytes=256 << 20, bootstrap=()))
+
+
+def make_rows(keys, value=0):
+    return [(key, f"C{key}", value) for key in keys]
+
+
+def apply(applier, *changes, schema=None):
+    applier.apply([Commit(applier.applied_lsn + 1, changes=changes, schema=schema)], None)
+
+
+def create(applier, table):
+    delta = CatalogDelta(tables={(table.database, table.name): table})
+    apply(applier, schema=SchemaChange(delta, create_table_statements(table)))
+
+
+def read(cursor, source="t1"):
+    return cursor.execute(f"SELECT id, code, v FROM {source} ORDER BY id").fetchall()
+
+
+def count_calls(monkeypatch, name):
+    calls, method = [], getattr(RowStatements, name)
+    monkeypatch.setattr(RowStatements, name, lambda *arguments: calls.append(method(*arguments)))
+    return calls
+
+
+@pytest.fixture
+def store(tmp_path):
+    with open_store(tmp_path) as opened:
+        yield opened
+
+
+@pytest.fixture
+def applier(store):
+    applier = Applier(store, large_rows=ROWS)
+    create(applier, ITEMS)
+    apply(applier, TableChange(1, make_rows(range(ROWS)), (), RowsBefore()))
+    return applier
+
+
+def test_only_small_tables_of_users_have_indexes(store, applier):
+    create(applier, replace(ITEMS, id=2, name="small"))
+    create(applier, replace(ITEMS, id=3, database=INTERNAL_DATABASE, name=f"{REBUILD_PREFIX}3"))
+    for value in range(3):
+        apply(applier, TableChange(2, make_rows(range(ROWS - 1), value), (), None if value else RowsBefore()))
+    assert store.root.execute("SELECT table_name FROM duckdb_indexes()").fetchall() == [("t2",), ("t2",)]
+
+
+def test_one_scan_deletes_a_hundredth_of_the_table(store, applier, monkeypatch):
+    merges = count_calls(monkeypatch, "merge")
+    for key in range(60):
+        apply(applier, TableChange(1, make_rows([key], 1)))
+    assert len(merges) == 2
+    assert read(store.root) == make_rows(range(60), 1) + make_rows(range(60, ROWS))
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_snapshots_and_lookups_match_a_model(store, applier, seed):
+    dice, model, snapshots = random.Random(seed), {row[0]: row for row in make_rows(range(ROWS))}, []
+    applier.sort_keys(ITEMS, "__k_code")
+    for step in range(30):
+        keys = dice.sample(range(ROWS - 10, ROWS + 10), 6)
+        deleted, rows = [key for key in keys[:2] if key in model], make_rows(keys[2:], step)
+        old = [(2, model[key][2]) if key in model else None for key in keys[2:]]
+        change = TableChange(1, rows, [(key,) for key in deleted], RowsBefore(old, [model.pop(key) for key in deleted]))
+        if dice.random() < 0.3:
+            apply(applier, TableChange(1, (), change.deletes))
+            change = TableChange(1, ColumnRows(ArrowLayout(ITEMS).rows(rows).select([0, 1, 2])))
+        apply(applier, change)
+        model |= {row[0]: row for row in rows}
+        snapshots.append((open_snapshot(store, 0, (), applier.catalog), dict(model), keys[1:3]))
+        if dice.random() < 0.1:
+            applier.checkpoint()
+            assert read(store.root) == sorted(model.values())
+    assert any(delta.steps > 3 for snapshot, *_ in snapshots for delta in snapshot.deltas.values())
+    for snapshot, state, keys in snapshots:
+        assert read(snapshot.cursor, snapshot.get_source(ITEMS)) == sorted(state.values())
+        found = applier.sorted_keys.fetch(snapshot.cursor, ITEMS, "__k_code", [f"c{key}" for key in keys], snapshot)
+        assert sorted(found) == sorted(state[key] for key in keys if key in state)
+        end_snapshot(store, snapshot)
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_a_closed_file_never_claims_a_commit_that_it_lacks(tmp_path, store, applier, is_merged):
+    lsn = applier.checkpoint()
+    apply(applier, TableChange(1, make_rows([0], 1)))
+    if is_merged:
+        applier.merge()
+    store.close()
+    with open_store(tmp_path) as reopened:
+        assert (reopened.applied_lsn(), read(reopened.root)[0][2]) == (lsn + is_merged, int(is_merged))
+
+
+def test_a_merge_without_memory_is_repeated(store, applier, monkeypatch):
+    merge = RowStatements.merge
+
+    def fail_once(*arguments):
+        merge(*arguments)
+        monkeypatch.setattr(RowStatements, "merge", merge)
+        raise duckdb.OutOfMemoryException
+
+    apply(applier, TableChange(1, make_rows([0], 1)))
+    apply(applier, TableChange(1, make_rows([ROWS]), (), RowsBefore()))
+    monkeypatch.setattr(RowStatements, "merge", fail_once)
+    applier.merge()
+    assert read(store.root) == make_rows([0], 1) + make_rows(range(1, ROWS + 1))
+
+
+def test_a_spilled_commit_takes_one_scan(tmp_path, store, applier, monkeypatch):
+    """Its rows fill more than a row group, and its last parts replace rows of the first."""
+    apply(applier, TableChange(1, make_rows([5], 7)))
+    monkeypatch.setattr(batch_writer, "_DELTA_MEMORY_DIVISOR", 1000)
+    monkeypatch.setattr(batch_writer, "PART_BYTES", 1)
+    scans = count_calls(monkeypatch, "delete_queued")
+    parts = [TableChange(1, make_rows(range(first, first + 35_000), 1)) for first in range(0, 140_000, 35_000)]
+    parts += [TableChange(1, make_rows([1], 2)), TableChange(1, (), [(0,), (139_999,)])]
+    apply(applier, *map(ChangeSpool(tmp_path, 0).add, parts))
+    assert len(scans) == 1 and not store.deltas
+    assert read(store.root) == make_rows([1], 2) + make_rows(range(2, 139_999), 1)
+
+
+def test_a_temporary_index_survives_checkpoints_after_many_deletes(store, applier):
+    store.root.execute(f"INSERT INTO t1 (id) FROM range({ROWS}, 400000)")
+    applier.checkpoint()
+    applier.sort_keys(ITEMS, "id")
+    store.root.execute("DELETE FROM t1 WHERE id % 4 > 0 OR id > 300000")
+    applier.checkpoint()
+    apply(applier, TableChange(1, make_rows([-1]), (), RowsBefore()))
+    found = applier.sorted_keys.fetch(store.root, ITEMS, "id", [-1, 8, 9, 200_000])
+    assert applier.sorted_keys.indexes and sorted(row[0] for row in found) == [-1, 8, 200_000]

@@ -1,0 +1,193 @@
+"""Test statements on large tables, which have no index in DuckDB, and when an instance creates one again."""
+
+import asyncio
+import random
+import time
+from dataclasses import replace
+
+import pytest
+
+from aurora_mysql.engine import index_keeper
+from aurora_mysql.engine.columnstore import sorted_keys
+from aurora_mysql.engine.rowstore import load_policy
+from aurora_mysql.engine.rowstore.load_policy import Coverage
+from aurora_mysql.engine.transaction import query_cursor
+from aurora_mysql.engine.transaction.queries import find_by_columns, run_query
+from aurora_mysql.redo.record import Commit, TableChange
+from tests.support.engine_world import ITEMS, with_world
+from tests.support.local_server import in_duckdb, query, run_local_server
+
+ROWS = 2000
+
+
+@pytest.fixture(autouse=True)
+def small_limits(monkeypatch):
+    monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", ROWS // 2)
+    monkeypatch.setattr(index_keeper, "REVIEW_INTERVAL_S", 3600)
+    monkeypatch.setattr(sorted_keys, "SLOW_SCAN_S", 0)
+
+
+@pytest.fixture
+def supplied(monkeypatch):
+    """Collect the number of rows that stood for a table in each query."""
+    counts, put_rows = [], query_cursor.put_rows
+    monkeypatch.setattr(query_cursor, "put_rows", lambda *it: counts.append(len(it[2])) or put_rows(*it))
+    return counts
+
+
+@pytest.fixture
+def server(tmp_path):
+    with run_local_server(tmp_path) as server:
+        with server.connect() as session:
+            query(session, "CREATE TABLE t (id INT PRIMARY KEY, code VARCHAR(20) UNIQUE, v INT)")
+            query(session, "CREATE TABLE s (id INT PRIMARY KEY, total INT)")
+            query(session, "INSERT INTO s VALUES (1, 0)")
+            query(session, "INSERT INTO t VALUES " + ", ".join(f"({n}, 'C{n}', 0)" for n in range(ROWS)))
+        apply_all(server)
+        assert run(server, server.services.engine.row_store.require(get_stored(server)))
+        yield server
+
+
+def run(server, work):
+    return asyncio.run_coroutine_threadsafe(work, server.loop).result(60)
+
+
+def apply_all(server):
+    engine = server.services.engine
+    run(server, engine.apply_queue.wait(engine.visible_lsn, ()))
+
+
+def get_stored(server):
+    engine = server.services.engine
+    return engine.row_store.table(engine.catalog.tables["d", "t"].id)
+
+
+def exclude_from_row_store(stored):
+    stored.suspend("the test excludes it")
+    stored.policy.record_failure(time.monotonic() + 3600)
+
+
+#: Each query, its result after row 7 got the value 1, and whether it needs no scan of `t`.
+QUERIES = [
+    ("SELECT v FROM t WHERE id = 7", [(1,)], True),
+    ("SELECT id, v FROM t WHERE code = 'c7' AND v < 5", [(7, 1)], True),
+    ("SELECT id FROM t WHERE code IN ('c7', 'C8', 'none') ORDER BY id", [(7,), (8,)], True),
+    ("SELECT SUM(v) FROM t WHERE id IN (6, 7, 99999) OR id = 9", [(1,)], True),
+    ("SELECT v FROM t WHERE id = 99999", [], True),
+    ("SELECT v FROM (SELECT id AS k, v FROM t) d WHERE k = 7", [(1,)], True),
+    ("SELECT a.v, b.v FROM t a, t b WHERE a.id = 7 AND b.id = 8", [(1, 0)], True),
+    ("SELECT total, v FROM s LEFT JOIN t ON t.id = 7", [(0, 1)], True),
+    ("SELECT (SELECT v FROM t WHERE id = 7) FROM s", [(1,)], True),
+    ("SELECT COUNT(*) FROM t LEFT JOIN s ON t.id = 7", [(ROWS,)], False),
+    ("SELECT COUNT(*) FROM t WHERE id = 8 OR v = 1", [(2,)], False),
+    ("SELECT (SELECT COUNT(*) FROM t) FROM t WHERE id = 7", [(ROWS,)], False),
+    ("SELECT v FROM (SELECT id, v FROM t ORDER BY id LIMIT 3) d WHERE id = 7", [], False),
+    ("SELECT n FROM (SELECT id, COUNT(*) OVER () n FROM t) d WHERE id = 7", [(ROWS,)], False),
+    ("SELECT v FROM t WHERE id = 7.5", [], False),
+]
+
+
+@pytest.mark.parametrize("is_served", [True, False])
+def test_key_conditions_of_duckdb_queries_use_an_index(server, supplied, is_served):
+    engine = server.services.engine
+    if not is_served:
+        server.call(lambda: exclude_from_row_store(get_stored(server)))
+    with server.connect() as session:
+        for statements in (["BEGIN", "UPDATE t SET v = 1 WHERE id = 7"], ["COMMIT"]):
+            for statement in statements:
+                query(session, statement)
+            for sql, rows, is_lookup in QUERIES:
+                supplied.clear()
+                assert query(session, in_duckdb(sql)) == rows, sql
+                assert is_lookup == bool(supplied) and sum(supplied) <= 3, sql
+        assert query(session, "SELECT id FROM t WHERE code = 'C9'") == [(9,)]
+    assert {column for _, column in engine.sorted_keys.indexes} == (set() if is_served else {"id", "__k_code"})
+
+
+def test_read_views_loads_and_schema_changes_see_deltas(server):
+    dice, engine, views, total = random.Random(1), server.services.engine, [], 0
+    with server.connect() as session:
+        for step in range(6):
+            for _ in range(3):
+                query(session, f"UPDATE t SET v = v + 1 WHERE id = {dice.randrange(3)}")
+                query(session, "UPDATE s SET total = total + 1")
+                apply_all(server)
+                total += 1
+            assert engine.column_store.deltas
+            views.append((server.connect(), total))
+            query(views[-1][0], "START TRANSACTION WITH CONSISTENT SNAPSHOT")
+            assert query(views[-1][0], in_duckdb("SELECT total FROM s")) == [(total,)]
+            if step == 1:
+                server.call(get_stored(server).unload)
+                assert run(server, engine.row_store.require(get_stored(server)))
+            elif step == 2:
+                query(session, "ALTER TABLE t ADD COLUMN w INT DEFAULT 2, RENAME COLUMN code TO name")
+            elif step == 4:
+                assert query(session, in_duckdb("SELECT SUM(v), MAX(total) FROM t, s")) == [(total, total)]
+            assert query(session, "SELECT SUM(v) FROM t WHERE id < 3") == [(total,)]
+        for view, seen in views:
+            with view:
+                assert query(view, in_duckdb("SELECT SUM(v) FROM t WHERE id IN (0, 1, 2)")) == [(seen,)]
+                assert query(view, in_duckdb("SELECT SUM(v), SUM(w), COUNT(name) FROM t")) == [(seen, 2 * ROWS, ROWS)]
+        query(session, "ALTER TABLE t DROP INDEX code, MODIFY v DOUBLE")
+        assert query(session, "SELECT SUM(v), COUNT(*) FROM t") == [(total, ROWS)]
+
+
+async def fill(world, table=ITEMS):
+    await world.put(table, *[(n, f"c{n}", n) for n in range(ROWS)])
+    await world.rows(table=table)
+
+
+def test_columns_named_by_position_and_foreign_keys_are_looked_up(tmp_path, supplied):
+    """The PostgreSQL endpoint names columns by position."""
+
+    async def work(world):
+        await fill(world)
+        tx, renamed = world.begin(autocommit=True), "t1 a(c0, c1, c2)"
+        for source in (renamed, f"(SELECT *, true AS is_present FROM {renamed}) a"):
+            sql = f"SELECT a.c2 FROM {source} WHERE a.c0 = CAST($1 AS BIGINT)"
+            assert (await run_query(tx, sql, [5], tables=[ITEMS])).rows == [(5,)]
+        exclude_from_row_store(world.engine.row_store.table(ITEMS.id))
+        assert await find_by_columns(tx, ITEMS, ["id"], [6], [None]) == [(6, "c6", 6)]
+        assert supplied == [1, 1, 1]
+
+    with_world(tmp_path, work)
+
+
+def test_indexes_follow_the_row_store_slowly_and_within_their_memory(tmp_path, monkeypatch):
+    async def work(world):
+        engine, second = world.engine, replace(ITEMS, id=2, name="second")
+        await world.create(second)
+        await fill(world)
+        await fill(world, second)
+        monkeypatch.setattr(index_keeper, "_INDEX_BYTES_PER_ROW", engine.options.memory_limit_bytes // (5 * ROWS))
+        for now_s, coverage, expected in [
+            (0, Coverage.PENDING, []),
+            (100, Coverage.NONE, []),
+            (200, Coverage.NONE, [("t1",), ("t1",)]),
+            (300, Coverage.SERVED, [("t1",), ("t1",)]),
+            (900, Coverage.PENDING, [("t1",), ("t1",)]),
+            (901, Coverage.SERVED, []),
+        ]:
+            monkeypatch.setattr(engine.index_keeper, "_get_coverage", lambda _, coverage=coverage: coverage)
+            await engine.index_keeper.review(now_s)
+            await world.put(ITEMS, (ROWS + now_s, None, 0))
+            found = await run_query(
+                world.begin(autocommit=True), "SELECT table_name FROM duckdb_indexes()", tables=[ITEMS]
+            )
+            assert found.rows == expected, now_s
+
+    with_world(tmp_path, work)
+
+
+def test_the_queue_is_bounded_in_bytes(tmp_path):
+    async def work(world):
+        queue = world.engine.apply_queue
+        async with queue._apply_lock:
+            rows = [(n, "x" * 5000, 0) for n in range(5000)]
+            await world.engine.commit_log.commit(Commit(changes=[TableChange(1, rows)]))
+            assert not queue.has_capacity
+        await queue.wait_for_capacity()
+        assert queue.pending_bytes == 0
+
+    with_world(tmp_path, work, memory_limit_bytes=64 << 20)
