@@ -41,7 +41,8 @@ from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
 from aurora_mysql.util.unused_packages import hide_pandas
 
-_BATCH_COMMITS = 2000
+#: Each batch scans the keys of the tables in which it replaces rows.
+_BATCH_COMMITS = 50_000
 _BATCH_ROWS = 50_000
 _LOOKUP_BATCH_KEYS = 10_000
 

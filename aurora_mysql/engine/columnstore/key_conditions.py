@@ -12,20 +12,32 @@ from typing import Any, NamedTuple
 
 import duckdb
 
+from aurora_mysql.engine.columnstore.statement_cache import parse_cached, prepare_query
+from aurora_mysql.engine.rows.duckdb_values import fetch_all
+from aurora_mysql.redo.record import Row
+
 _Node = dict[str, Any]
 _PLAIN_STAR_KEYS = {"class", "type", "query_location", "query_location_length"}
+#: An operand is computed twice, so it may call only these functions, which have no effects and give no warnings.
+_PURE_FUNCTIONS = {
+    *("+", "-", "*", "||", "chr", "lower", "upper", "rtrim", "substr"),
+    *("encode", "decode", "from_hex", "unhex", "my_unhex", "my_uuid_to_bin"),
+}
 
 
-class Operand(NamedTuple):
-    """A literal, or else the parameter with this number, and the names of the types to which it is cast."""
+class JoinedColumn(NamedTuple):
+    """A column, by name or position, of another table in the same FROM clause."""
 
-    literal: int | str | None
-    parameter: int | None = None
-    casts: tuple[str, ...] = ()
+    table_name: str
+    column: str | int
+
+
+#: The tree of a constant expression, as JSON, or a column.
+Operand = str | JoinedColumn
 
 
 class Condition(NamedTuple):
-    """The column with this name or position equals one of the operands."""
+    """The column with this name or position equals one of the operands, provided that no constant is NULL."""
 
     column: str | int
     operands: tuple[Operand, ...]
@@ -65,7 +77,7 @@ def _visit(node: object, found: TableConditions) -> None:
 def _visit_select(select: _Node, outer: Sequence[Condition], found: TableConditions) -> None:
     """`outer` has the conditions on the columns of its result."""
     items, source = select.get("select_list", []), select["from_table"]
-    restrictions = list(_list_restrictions(select.get("where_clause")))
+    restrictions = list(_list_restrictions(select.get("where_clause"), _list_tables(source)))
     if outer and _passes_rows_through(select):
         restrictions += [(names, operands) for column, operands in outer if (names := _find_input(items, column))]
     _visit_source(source, () if "sample" in select else restrictions, found)
@@ -107,7 +119,7 @@ def _visit_source(source: _Node, restrictions: Sequence[_Restriction], found: Ta
         and source["ref_type"] in ("REGULAR", "CROSS")
         and source["join_type"] in ("INNER", "LEFT", "RIGHT")
     ):
-        own = list(_list_restrictions(source.get("condition")))
+        own = list(_list_restrictions(source.get("condition"), _list_tables(source)))
         for side in ("left", "right"):
             applied = restrictions if source["join_type"] == side.upper() else [*restrictions, *own]
             _visit_source(source[side], [one for one in applied if len(one[0]) == 2], found)
@@ -127,38 +139,60 @@ def _visit_source(source: _Node, restrictions: Sequence[_Restriction], found: Ta
         _visit(list(source.values()), found)
 
 
-def _list_restrictions(condition: _Node | None) -> Iterator[_Restriction]:
+def _list_tables(source: _Node) -> dict[str, _Node]:
+    """Return the tables of a FROM clause by their aliases."""
+    if source["type"] == "JOIN":
+        return _list_tables(source["left"]) | _list_tables(source["right"])
+    return {source.get("alias", source["table_name"]): source} if source["type"] == "BASE_TABLE" else {}
+
+
+def _list_restrictions(condition: _Node | None, tables: dict[str, _Node]) -> Iterator[_Restriction]:
     match condition:
         case {"type": "CONJUNCTION_AND", "children": children}:
             for child in children:
-                yield from _list_restrictions(child)
+                yield from _list_restrictions(child, tables)
         case {"type": "CONJUNCTION_OR", "children": children}:
-            branches = [{tuple(names): values for names, values in _list_restrictions(child)} for child in children]
+            branches = [dict(_list_restrictions(child, {})) for child in children]
             for names in branches[0]:
                 if all(names in branch for branch in branches):
                     yield names, tuple(operand for branch in branches for operand in branch[names])
-        case {"type": "COMPARE_EQUAL", "left": left, "right": right}:
-            yield from _restrict(left, [right])
-            yield from _restrict(right, [left])
+        case {"type": "COMPARE_EQUAL" | "COMPARE_NOT_DISTINCT_FROM" as kind, "left": left, "right": right}:
+            for column, value in ((left, right), (right, left)):
+                yield from _restrict(column, [value], tables if kind == "COMPARE_EQUAL" else {})
         case {"type": "COMPARE_IN", "children": [column, *values]}:
-            yield from _restrict(column, values)
+            yield from _restrict(column, values, {})
 
 
-def _restrict(column: _Node, values: Sequence[_Node]) -> Iterator[_Restriction]:
-    operands = tuple(operand for value in values if (operand := _read_operand(value)) is not None)
-    if column["class"] == "COLUMN_REF" and len(operands) == len(values):
-        yield column["column_names"], operands
+def _restrict(column: _Node, values: Sequence[_Node], tables: dict[str, _Node]) -> Iterator[_Restriction]:
+    if not (names := tuple(column.get("column_names", ()))):
+        return
+    match values:
+        case [{"column_names": [alias, name]}] if alias in tables:
+            renamed = tables[alias].get("column_name_alias", ())
+            yield names, (JoinedColumn(tables[alias]["table_name"], renamed.index(name) if name in renamed else name),)
+        case _ if all(map(_is_constant, values)):
+            yield names, tuple(map(json.dumps, values))
 
 
-def _read_operand(node: _Node) -> Operand | None:
-    match node:
-        case {"class": "PARAMETER", "identifier": str(number)} if number.isdigit():
-            return Operand(None, int(number))
-        case {"class": "CONSTANT", "literal": {"kind": "INTEGER", "text": text}}:
-            return Operand(int(text))
-        case {"class": "CONSTANT", "literal": {"kind": "STRING", "text": text}}:
-            return Operand(text)
-        case {"class": "CAST", "child": child, "type_expr": {"type_name": name}}:
-            operand = _read_operand(child)
-            return operand and operand._replace(casts=(*operand.casts, name.upper()))
-    return None
+def _is_constant(node: object) -> bool:
+    if not isinstance(node, dict):
+        return not isinstance(node, list) or all(map(_is_constant, node))
+    is_pure = node.get("class") in (None, "CONSTANT", "PARAMETER", "CAST", "TYPE")
+    return (is_pure or node.get("function_name") in _PURE_FUNCTIONS) and all(map(_is_constant, node.values()))
+
+
+def compute_constants(cursor: duckdb.DuckDBPyConnection, constants: Sequence[str], params: Sequence[object]) -> Row:
+    """Return the values of constant operands, given the parameters of their query. Raises duckdb.Error."""
+    used: list[object] = []
+
+    def renumber(node: _Node) -> _Node:
+        if node.get("class") == "PARAMETER":
+            used.append(params[int(node["identifier"]) - 1])
+            node["identifier"] = str(len(used))
+        return node
+
+    items = [json.loads(constant, object_hook=renumber) for constant in constants]
+    select = {"type": "SELECT_NODE", "cte_map": {}, "select_list": items, "from_table": {"type": "EMPTY"}}
+    tree = json.dumps({"statements": [{"node": select | {"aggregate_handling": "STANDARD_HANDLING"}}]})
+    ((sql,),) = cursor.execute(parse_cached(cursor, "SELECT json_deserialize_sql(CAST($1 AS JSON))"), [tree]).fetchall()
+    return fetch_all(cursor.execute(*prepare_query(cursor, sql, used)))[0]

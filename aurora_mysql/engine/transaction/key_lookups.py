@@ -4,14 +4,24 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Mapping, Sequence
+from decimal import Decimal
 from functools import partial
 from typing import NamedTuple
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, list_lookup_keys
+import duckdb
+
+from aurora_mysql.catalog.duckdb_schema import duckdb_collation, duckdb_type, list_lookup_keys, quote
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
-from aurora_mysql.engine.columnstore.key_conditions import Condition, Operand, TableConditions, find_conditions
+from aurora_mysql.engine.columnstore.key_conditions import (
+    Condition,
+    JoinedColumn,
+    TableConditions,
+    compute_constants,
+    find_conditions,
+)
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
+from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, ValueLookup
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.row_reads import prepare_fetch
@@ -21,13 +31,15 @@ from aurora_mysql.redo.record import Row
 #: Analyzing a longer query would hold the GIL for too long.
 _MAX_SQL_LENGTH = 20_000
 _MAX_ANALYZED_QUERIES = 256
-#: The DuckDB types that hold a Python value unchanged, or else fail.
-_EXACT_TYPES: Mapping[type, set[str]] = {
-    int: {"SMALLINT", "INTEGER", "BIGINT", "UBIGINT", "HUGEINT"},
-    str: {"VARCHAR"},
-    bytes: {"BLOB"},
-    dt.date: {"DATE"},
-    dt.datetime: {"TIMESTAMP"},
+#: For each type of a key, the classes of the values that DuckDB compares with it exactly.
+_EXACT_CLASSES: Mapping[str, tuple[type, ...]] = {
+    "BIGINT": (int,),
+    "UBIGINT": (int,),
+    "DECIMAL": (Decimal, int),
+    "VARCHAR": (str,),
+    "BLOB": (bytes,),
+    "DATE": (dt.date,),
+    "TIMESTAMP": (dt.datetime,),
 }
 
 _analyzed: dict[str, TableConditions] = {}
@@ -40,56 +52,108 @@ class KeyLookup(NamedTuple):
     index: Index
     column: str
     values: Sequence[object]
+    #: In a join, the lookup and the physical column from whose rows :func:`resolve_join` takes the values.
+    joined: tuple[KeyLookup, str] | None = None
 
 
 async def find_lookups(
     tx: Transaction, sql: str, params: Sequence[object], tables: Sequence[Table]
 ) -> dict[int, KeyLookup]:
-    """Return by table id the lookups for which DuckDB would have to scan."""
+    """Return by table id the lookups for which DuckDB would have to scan. Each follows the one that it is joined to."""
     unindexed = tx.engine.local_indexes.unindexed
-    tables = [table for table in tables if table.storage_name in unindexed and not table.temporary]
-    if not tables or len(sql) > _MAX_SQL_LENGTH:
+    if len(sql) > _MAX_SQL_LENGTH or unindexed.isdisjoint([table.storage_name for table in tables]):
         return {}
     if (conditions := _analyzed.pop(sql, None)) is None:
         conditions = await with_cursor(tx, partial(find_conditions, sql=sql), ())
     _analyzed[sql] = conditions
     if len(_analyzed) > _MAX_ANALYZED_QUERIES:
         del _analyzed[next(iter(_analyzed))]
-    lookups = [_choose_lookup(table, conditions.get(table.physical_name, ()), params) for table in tables]
-    return {lookup.table.id: lookup for lookup in lookups if lookup is not None}
+    candidates = [
+        (table, occurrences)
+        for table in tables
+        if (occurrences := conditions.get(table.physical_name)) and all(occurrences) and not table.temporary
+    ]
+    lookups: dict[str, KeyLookup] = {}
+    for table, occurrences in candidates:
+        if (lookup := await _find_by_constants(tx, table, occurrences, params)) is not None:
+            lookups[table.physical_name] = lookup
+    for table, occurrences in candidates * len(candidates) if lookups else ():
+        if len(occurrences) == 1 and (lookup := _find_by_join(table, occurrences[0], lookups)) is not None:
+            lookups.setdefault(table.physical_name, lookup)
+    is_useful = any(lookup.table.storage_name in unindexed for lookup in lookups.values())
+    return {lookup.table.id: lookup for lookup in lookups.values() if is_useful}
 
 
-def _choose_lookup(
-    table: Table, occurrences: Sequence[Sequence[Condition]], params: Sequence[object]
+def _get_name(table: Table, column: str | int) -> str:
+    return column if isinstance(column, str) else table.columns[column].name
+
+
+def _get_type(table: Table, name: str) -> str:
+    """Return the DuckDB type of a physical column without its precision, or '' if its equal values can differ."""
+    if (column := table.column(name)) is None:
+        return "" if any(is_wide(one.type) and name.endswith(one.name) for one in table.columns) else "VARCHAR"
+    return "" if duckdb_collation(column.type) else duckdb_type(column.type).partition("(")[0]
+
+
+async def _find_by_constants(
+    tx: Transaction, table: Table, occurrences: Sequence[Sequence[Condition]], params: Sequence[object]
 ) -> KeyLookup | None:
     """Return a lookup that covers every occurrence of the table in the query."""
-    if not occurrences or not all(occurrences):
-        return None
     for name, index in list_lookup_keys(table).items():
-        position = table.position[index.columns[0].lower()]
-        column = table.columns[position]
-        names, kind = ((name, position), duckdb_type(column.type)) if name == column.name else ((name,), "VARCHAR")
-        values: set[object] = set()
-        for conditions in occurrences:
-            lists = (_evaluate(one.operands, params, kind) for one in conditions if one.column in names)
-            if (found := next(filter(None, lists), None)) is None:
-                break
-            values.update(found)
-        else:
-            if len(values) <= MAX_ROWS and not is_wide(column.type):
-                return KeyLookup(table, index, name, list(values))
+        lists = [
+            [
+                it
+                for column, operands in conditions
+                if _get_name(table, column) == name
+                for it in operands
+                if isinstance(it, str)
+            ]
+            for conditions in occurrences
+        ]
+        if not all(lists) or len(constants := [it for found in lists for it in found]) > MAX_ROWS:
+            continue
+        try:
+            values = await with_cursor(tx, partial(compute_constants, constants=constants, params=params), ())
+        except duckdb.Error:
+            continue  # the query reports the error, if it needs the value
+        if all(_is_exact(value, _get_type(table, name)) for value in values):
+            return KeyLookup(table, index, name, list(set(values)))
     return None
 
 
-def _evaluate(operands: Sequence[Operand], params: Sequence[object], kind: str) -> list[object]:
-    """Return the values of `operands`, or none if DuckDB would convert one to compare it with a column of `kind`."""
-    values = [one.literal if one.parameter is None else params[one.parameter - 1] for one in operands]
-    for operand, value in zip(operands, values, strict=True):
-        if not {kind, *operand.casts} <= _EXACT_TYPES.get(type(value), set()) or getattr(value, "tzinfo", None):
-            return []
-        if isinstance(value, int) and not 0 <= value + (0 if kind == "UBIGINT" else 1 << 63) < 1 << 64:
-            return []
-    return values
+def _is_exact(value: object, kind: str) -> bool:
+    if isinstance(value, int) and not 0 <= value + (0 if kind == "UBIGINT" else 1 << 63) < 1 << 64:
+        return False
+    return type(value) in _EXACT_CLASSES.get(kind, ()) and not getattr(value, "tzinfo", None)
+
+
+def _find_by_join(table: Table, conditions: Sequence[Condition], lookups: Mapping[str, KeyLookup]) -> KeyLookup | None:
+    keys = list_lookup_keys(table)
+    for column, (operand, *_) in conditions:
+        name = _get_name(table, column)
+        if name in keys and isinstance(operand, JoinedColumn) and (other := lookups.get(operand.table_name)):
+            other_name, kind = _get_name(other.table, operand.column), _get_type(table, name)
+            if kind in _EXACT_CLASSES and kind == _get_type(other.table, other_name):
+                return KeyLookup(table, keys[name], name, (), (other, other_name))
+    return None
+
+
+async def resolve_join(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) -> KeyLookup:
+    """Return the lookup with its values. The snapshot must have the overlays of the lookups before it."""
+    if lookup.joined is None:
+        return lookup
+    sql, params = _select_values(lookup)
+    rows = await call_duckdb(tx, snapshot.cursor, lambda cursor: fetch_all(cursor.execute(sql, params)))
+    return lookup._replace(values=list({value for (value,) in rows if value is not None}))
+
+
+def _select_values(lookup: KeyLookup) -> tuple[str, list[object]]:
+    """Return the SQL and the parameters of the values. An overlay also has unapplied rows that they don't select."""
+    if lookup.joined is None:
+        return ", ".join("?" * len(lookup.values)), [to_duckdb_param(value) for value in lookup.values]
+    other, column = lookup.joined
+    values, params = _select_values(other)
+    return f"SELECT {quote(column)} FROM {other.table.physical_name} WHERE {quote(other.column)} IN ({values})", params
 
 
 async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequence[Row] | None:
@@ -106,5 +170,7 @@ async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequen
 
 async def read_snapshot(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) -> Sequence[Row]:
     """Return the rows of a lookup in DuckDB, apart from the snapshot's images."""
+    if not lookup.values:
+        return ()
     fetch = await prepare_fetch(tx, lookup.table, lookup.column, lookup.values, snapshot)
     return await call_duckdb(tx, snapshot.cursor, fetch)

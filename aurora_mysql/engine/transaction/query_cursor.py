@@ -26,7 +26,13 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
-from aurora_mysql.engine.transaction.key_lookups import KeyLookup, find_lookups, read_row_store, read_snapshot
+from aurora_mysql.engine.transaction.key_lookups import (
+    KeyLookup,
+    find_lookups,
+    read_row_store,
+    read_snapshot,
+    resolve_join,
+)
 from aurora_mysql.engine.transaction.read_view import open_view_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -85,12 +91,14 @@ def _choose_state(
 async def _reading_view(
     tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup]
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
-    snapshot, supplied = await open_view_snapshot(tx, tables, lookups), {}
+    snapshot = await open_view_snapshot(tx, tables, lookups)
     try:
-        for table_id, lookup in lookups.items():
-            rows = await read_row_store(tx, lookup, snapshot.lsn)
-            supplied[table_id] = await read_snapshot(tx, lookup, snapshot) if rows is None else rows
-        await _refresh_overlays(tx, snapshot, tables, supplied)
+        for table_id, planned in lookups.items():
+            lookup = await resolve_join(tx, planned, snapshot)
+            if (rows := await read_row_store(tx, lookup, snapshot.lsn)) is None:
+                rows = await read_snapshot(tx, lookup, snapshot)
+            await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows})
+        await _refresh_overlays(tx, snapshot, [table for table in tables if table.id not in lookups], {})
         yield snapshot.cursor
     finally:
         if snapshot.cursor in tx.engine.abandoned_queries:
@@ -103,24 +111,26 @@ async def _looking_up_newest(
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
     """Read both stores at one LSN. Only the tables that DuckDB must serve wait for the applier."""
     engine, store = tx.engine, tx.engine.column_store
-    in_duckdb = [table for table in tables if table.id not in lookups]
+    scanned = [table for table in tables if table.id not in lookups]
+    in_duckdb = list(scanned)
     while True:
-        lsn, supplied = engine.visible_lsn, {}
+        lsn = engine.visible_lsn
         await engine.apply_queue.wait(_get_last_lsn(tx, in_duckdb), in_duckdb)
         begin = partial(open_snapshot, store, 0, (), engine.catalog)
         snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, store))
         try:
             is_newest = _get_last_lsn(tx, in_duckdb) <= snapshot.base_lsn
             lsn = max(engine.visible_lsn if is_newest else lsn, snapshot.base_lsn)
-            for table_id, lookup in lookups.items():
-                if lookup.table in in_duckdb:
-                    supplied[table_id] = await read_snapshot(tx, lookup, snapshot)
-                elif (rows := await read_row_store(tx, lookup, lsn)) is not None:
-                    supplied[table_id] = rows
-                else:
+            for table_id, planned in lookups.items():
+                lookup = await resolve_join(tx, planned, snapshot)
+                is_applied = lookup.table in in_duckdb
+                rows = await (read_snapshot(tx, lookup, snapshot) if is_applied else read_row_store(tx, lookup, lsn))
+                if rows is None:
                     in_duckdb.append(lookup.table)
-            if len(supplied) == len(lookups):
-                await _refresh_overlays(tx, snapshot, tables, supplied, is_dirty)
+                    break
+                await _refresh_overlays(tx, snapshot, [lookup.table], {table_id: rows}, is_dirty)
+            else:
+                await _refresh_overlays(tx, snapshot, scanned, {}, is_dirty)
                 yield snapshot.cursor
                 return
         finally:

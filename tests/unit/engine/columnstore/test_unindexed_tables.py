@@ -72,12 +72,16 @@ QUERIES = [
     ("SELECT v FROM t WHERE id = 7", [(1,)], True),
     ("SELECT id, v FROM t WHERE code = 'c7' AND v < 5", [(7, 1)], True),
     ("SELECT id FROM t WHERE code IN ('c7', 'C8', 'none') ORDER BY id", [(7,), (8,)], True),
-    ("SELECT SUM(v) FROM t WHERE id IN (6, 7, 99999) OR id = 9", [(1,)], True),
+    ("SELECT SUM(v) FROM t WHERE id IN (6, 3 + 4, -1) OR id = 9", [(1,)], True),
     ("SELECT v FROM t WHERE id = 99999", [], True),
     ("SELECT v FROM (SELECT id AS k, v FROM t) d WHERE k = 7", [(1,)], True),
     ("SELECT a.v, b.v FROM t a, t b WHERE a.id = 7 AND b.id = 8", [(1, 0)], True),
     ("SELECT total, v FROM s LEFT JOIN t ON t.id = 7", [(0, 1)], True),
     ("SELECT (SELECT v FROM t WHERE id = 7) FROM s", [(1,)], True),
+    ("SELECT v FROM s JOIN t ON t.id = s.id WHERE s.id = 1", [(0,)], True),
+    ("SELECT total FROM t LEFT JOIN s ON s.id = t.v WHERE t.id <=> 7", [(0,)], True),
+    ("SELECT v FROM s LEFT JOIN t ON t.id = s.id WHERE s.id = 2", [], True),
+    ("SELECT COUNT(*) FROM s RIGHT JOIN t ON t.id = s.id AND s.id = 1", [(ROWS,)], False),
     ("SELECT COUNT(*) FROM t LEFT JOIN s ON t.id = 7", [(ROWS,)], False),
     ("SELECT COUNT(*) FROM t WHERE id = 8 OR v = 1", [(2,)], False),
     ("SELECT (SELECT COUNT(*) FROM t) FROM t WHERE id = 7", [(ROWS,)], False),
@@ -102,6 +106,24 @@ def test_key_conditions_of_duckdb_queries_use_an_index(server, supplied, is_serv
                 assert is_lookup == bool(supplied) and sum(supplied) <= 3, sql
         assert query(session, "SELECT id FROM t WHERE code = 'C9'") == [(9,)]
     assert {column for _, column in engine.sorted_keys.indexes} == (set() if is_served else {"id", "__k_code"})
+
+
+@pytest.mark.parametrize("is_served", [True, False])
+def test_keys_of_other_types_are_looked_up(server, supplied, is_served):
+    with server.connect() as session:
+        query(session, "RENAME TABLE t TO numbers")
+        keys = "b BINARY(16) PRIMARY KEY, d DATETIME UNIQUE, n DECIMAL(20, 2) UNIQUE, u BIGINT UNSIGNED UNIQUE"
+        query(session, f"CREATE TABLE t ({keys})")
+        values = "UNHEX(LPAD(id, 32, '0')), '2000-01-01' + INTERVAL id DAY, id / 2, id"
+        query(session, f"INSERT INTO t SELECT {values} FROM numbers")
+        apply_all(server)
+        assert run(server, server.services.engine.row_store.require(get_stored(server)))
+        if not is_served:
+            server.call(lambda: exclude_from_row_store(get_stored(server)))
+        for condition in (f"b = UUID_TO_BIN('{4:032}')", "d = '2000-01-05'", "n = 2", "n IN (2.0, 2.001)", "u = 4") * 3:
+            supplied.clear()
+            assert query(session, in_duckdb(f"SELECT u FROM t WHERE {condition}")) == [(4,)], condition
+            assert supplied == [1], condition
 
 
 def test_read_views_loads_and_schema_changes_see_deltas(server):
@@ -145,8 +167,8 @@ def test_columns_named_by_position_and_foreign_keys_are_looked_up(tmp_path, supp
         await fill(world)
         tx, renamed = world.begin(autocommit=True), "t1 a(c0, c1, c2)"
         for source in (renamed, f"(SELECT *, true AS is_present FROM {renamed}) a"):
-            sql = f"SELECT a.c2 FROM {source} WHERE a.c0 = CAST($1 AS BIGINT)"
-            assert (await run_query(tx, sql, [5], tables=[ITEMS])).rows == [(5,)]
+            sql = f"SELECT a.c2 FROM {source} WHERE a.c0 = CAST('5' AS BIGINT)"
+            assert (await run_query(tx, sql, tables=[ITEMS])).rows == [(5,)]
         exclude_from_row_store(world.engine.row_store.table(ITEMS.id))
         assert await find_by_columns(tx, ITEMS, ["id"], [6], [None]) == [(6, "c6", 6)]
         assert supplied == [1, 1, 1]
