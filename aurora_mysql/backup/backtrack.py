@@ -258,7 +258,7 @@ class Backtrack:
             if numbered is not None:
                 position = table.position[numbered.name.lower()]
                 next_value = max(next_value, find_next_value(numbered, [row[position] for row in rows]))
-            await engine.apply_queue.wait_for_capacity()
+            await engine.wait_for_capacity()
             change = TableChange(table.id, rows, (), RowsBefore())
             await engine.commit_log.commit(Commit(changes=[change], counters={table.id: next_value}))
             self.state.done += len(rows)

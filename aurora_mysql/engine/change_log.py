@@ -57,6 +57,10 @@ class ChangeLog:
     def is_filling(self) -> bool:
         return self._size_bytes > self._max_bytes // 4
 
+    @property
+    def is_half_full(self) -> bool:
+        return self._size_bytes > self._max_bytes // 2
+
     def add(self, item: InFlight) -> None:
         table_id = self._keys.table.id
         if self.has_overflowed or not any([change.table_id == table_id for change in item.commit.changes]):

@@ -74,7 +74,7 @@ class LogStore:
     async def _commit(self, changes: Sequence[TableChange]) -> None:
         """Commit past the global read lock, whose holder may be waiting for the log's position."""
         engine = self._engine
-        await engine.apply_queue.wait_for_capacity()
+        await engine.wait_for_capacity()
         lock_holder = engine.begin(NoSession(), isolation="READ-COMMITTED", autocommit=True)
         try:
             await lock_holder.use_table(self._table)

@@ -26,7 +26,7 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import Row
+from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
@@ -76,6 +76,11 @@ def build_batch(table: Table, rows: Sequence[Row]) -> pa.Table:
 
 def to_rows(table: Table, batch: pa.Table) -> list[Row]:
     return list(zip(*map(to_values, table.columns, batch.columns), strict=True))
+
+
+def to_keys(table: Table, batch: pa.Table) -> list[KeyValues]:
+    positions = [table.position[name.lower()] for name in table.key_columns]
+    return list(zip(*(to_values(table.columns[at], batch.column(at)) for at in positions), strict=True))
 
 
 def to_logged_rows(table: Table, batch: pa.Table) -> Sequence[Row]:

@@ -61,10 +61,18 @@ class HiddenTable:
         assert table is not None
         if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
             await engine.apply_queue.wait(self._lsns.popleft(), ())
+        await self.wait_for_row_store()
+        await engine.wait_for_capacity()
         if not engine.is_current(table):
             raise StalePlanError("the hidden table is gone")
         change = TableChange(table.id, inserts, deletes, None if deletes else RowsBefore())
         self._lsns.append(await engine.commit_log.commit(Commit(changes=[change])))
+
+    async def wait_for_row_store(self) -> None:
+        """Wait until the row store has the rows so far. A long backlog there would stop all clients' commits."""
+        stored = None if self.table is None else self._engine.row_store.table(self.table.id)
+        if stored is not None and stored.copy is not None:
+            await stored.copy.wait_until_idle()
 
     def attach_rows(self, new: Table) -> tuple[Table, list[str]]:
         """Return `new`, which has a new id, backed by this table's rows, and the applier's statements."""

@@ -16,6 +16,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import StageProgress
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
+from aurora_mysql.sql.statements.ddl.rows.pacing import Pacer
 from aurora_mysql.sql.statements.ddl.rows.rebuild import Validation
 
 #: The table is locked after a round that was this short, because the last round takes about as long.
@@ -36,7 +37,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
     max_bytes = int(str(run.services.variables.global_value("innodb_online_alter_log_max_size")))
     state, ctx.state, ctx.stage = ctx.state, work.stage, StageProgress(0, row_count)
     try:
-        await work.begin()
+        await work.begin(row_count)
         with run.engine.change_logs.follow(work.old, max_bytes) as log:
             if work.scans:
                 await _scan(run, work, log, is_ordered=work.needs_order or row_count <= batches.BATCH_ROWS)
@@ -50,11 +51,15 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
 async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bool) -> None:
     async with batches.open_scan(run, work.old, is_ordered=is_ordered) as scan:
         log.discard_up_to(scan.lsn)
+        pacer = Pacer(run.engine)
         while (batch := await scan.read()) is not None:
             for part in _split(batch, work.batch_rows):
                 _check_can_continue(run, work, log)
                 await work.add(part)
                 _add_progress(run, len(part), 0)
+                if work.is_online and not log.is_half_full:
+                    await work.settle()
+                    await pacer.pause()
 
 
 async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeLog) -> None:
@@ -86,14 +91,21 @@ async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeL
 async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     """Process the commits that the log has now. Parts end at commits, so no duplicate is spurious."""
     _check_can_continue(run, work, log)
-    end_lsn = run.engine.visible_lsn
+    end_lsn, unchecked = run.engine.visible_lsn, list[pa.Table]()
     while (change := await log.take(end_lsn)) is not None:
         for rows in _split(change.old_rows, work.batch_rows):
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))
         for rows in _split(change.new_rows, work.batch_rows):
-            await work.check_added(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))
+            unchecked.append(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))
+            # Each check scans the table.
+            if sum(batch.nbytes for batch in unchecked) >= batches.BATCH_BYTES:
+                await work.check_added(pa.concat_tables(unchecked))
+                unchecked.clear()
             _add_progress(run, len(rows), len(rows))
         _check_can_continue(run, work, log)
+    if unchecked:
+        await work.check_added(pa.concat_tables(unchecked))
+    await work.settle()
     await run.engine.apply_queue.wait(run.engine.visible_lsn)
 
 

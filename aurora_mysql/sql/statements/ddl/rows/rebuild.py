@@ -16,7 +16,6 @@ import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
-from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
@@ -86,8 +85,11 @@ class Validation:
         """The most rows that :meth:`add` and :meth:`remove` may get, so that their results stay small."""
         return min(batches.BATCH_ROWS, batches.BATCH_BYTES // (1 + self._converter.measure_growth_bytes()) + 1)
 
-    async def begin(self) -> None:
-        """Prepare for the snapshot."""
+    async def begin(self, row_count: int = 0) -> None:
+        """Prepare for the snapshot, which has about `row_count` rows."""
+
+    async def settle(self) -> None:
+        """Wait for the background work that the rows so far have caused."""
 
     async def add(self, batch: pa.Table) -> pa.Table:
         """Process old rows that the snapshot has or a client has written, and return them in the new columns."""
@@ -192,11 +194,12 @@ class Rebuild(Validation):
     def needs_order(self) -> bool:
         return numbers_rows(self.old, self._altered) or (not self.is_online and HIDDEN_KEY in self._new.position)
 
-    async def begin(self) -> None:
-        if self.is_online and self._hidden.table is None:
+    async def begin(self, row_count: int = 0) -> None:
+        # DuckDB can't checkpoint the copied rows if their table is newer than the scan's transaction.
+        if (self.is_online or row_count > batches.BATCH_ROWS) and self._hidden.table is None:
             # DuckDB fills an index of unordered values ever more slowly, and the row store will serve its lookups.
             stored = self._run.engine.row_store.table(self.old.id)
-            is_loaded = stored is not None and stored.is_loaded
+            is_loaded = self.is_online and stored is not None and stored.is_loaded
             await self._hidden.create(self._new, indexes_only_key=is_loaded and not self._is_forced)
 
     async def add(self, batch: pa.Table) -> pa.Table:
@@ -210,12 +213,15 @@ class Rebuild(Validation):
         await self._insert(converted)
         return converted
 
+    async def settle(self) -> None:
+        await self._hidden.wait_for_row_store()
+
     async def _insert(self, batch: pa.Table) -> None:
         await self._hidden.write(inserts=await asyncio.to_thread(to_logged_rows, self._new, batch))
 
     async def remove(self, batch: pa.Table) -> None:
-        rows = await asyncio.to_thread(to_rows, self._new, await self._converter.convert_again(batch))
-        await self._hidden.write(deletes=list(map(TableKeys(self._new).key_values, rows)))
+        keys = await asyncio.to_thread(batches.to_keys, self._new, await self._converter.convert_again(batch))
+        await self._hidden.write(deletes=keys)
 
     async def check_all(self) -> None:
         # Earlier releases could store duplicates, so the old indexes are checked too.

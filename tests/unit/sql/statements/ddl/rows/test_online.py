@@ -8,10 +8,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pymysql
 import pytest
 
+from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.errors import StorageError
-from aurora_mysql.sql.statements.ddl.rows import batches, online, rebuild
+from aurora_mysql.sql.statements.ddl.rows import batches, online, pacing, rebuild
 from tests.support.cluster import wait_for
 from tests.support.local_server import in_duckdb, query, run_local_server
+from tests.support.spilling import spill_early
 
 ROWS = 200
 KEYED = "id INT PRIMARY KEY, u INT, s VARCHAR(20), d DATE, w DECIMAL(50,2), KEY (u)"
@@ -286,6 +288,41 @@ def test_long_default_makes_the_batches_shorter(client, monkeypatch):
     monkeypatch.setattr(rebuild.HiddenTable, "write", measure)
     query(client, f"ALTER TABLE t ADD big VARCHAR(5000) DEFAULT '{'x' * 5000}', FORCE")
     assert sum(sizes) == 5000 * ROWS and max(sizes) <= 25_000
+
+
+def test_a_copy_never_queues_up_in_the_row_store(local, client, monkeypatch):
+    create(client)
+    begin, add, apply, was_idle = rebuild.Rebuild.begin, TableCopy.add_change, TableCopy._apply_backlog, []
+
+    async def begin_loaded(work, row_count):
+        await begin(work, row_count)
+        store = local.services.engine.row_store
+        assert await store.require(store.table(work._hidden.table.id))
+
+    async def apply_slowly(copy):
+        await asyncio.sleep(0.1)
+        await apply(copy)
+
+    monkeypatch.setattr("aurora_mysql.engine.rowstore.table_copy.MAX_INLINE_ROWS", 10)
+    monkeypatch.setattr(rebuild.Rebuild, "begin", begin_loaded)
+    monkeypatch.setattr(TableCopy, "_apply_backlog", apply_slowly)
+    monkeypatch.setattr(TableCopy, "add_change", lambda copy, *rest: was_idle.append(copy.is_idle) or add(copy, *rest))
+    query(client, "ALTER TABLE t MODIFY u BIGINT")
+    assert was_idle == [True] * 4
+
+
+def test_a_copy_pauses_in_proportion_to_the_load_but_at_most_half_of_the_time():
+    assert [pacing.compute_pause_s(0.2, commits) for commits in (0, 1, 5000)] == [0, 0.01, 0.2]
+
+
+def test_a_spilled_commit_moves_unique_values_during_a_copy(local, client, monkeypatch):
+    create(client)
+    spill_early(monkeypatch, 100)
+    monkeypatch.setattr("aurora_mysql.engine.commit_log.MAX_INLINE_ENCODED_ROWS", 100)
+    with PausedAlter(local, "MODIFY u BIGINT, ADD UNIQUE (u)") as alter:
+        query(client, f"UPDATE t SET u = {ROWS} - u")
+        assert alter.finish() == 0
+    assert query(client, "SELECT id, u FROM t ORDER BY id") == [(n, ROWS - n) for n in range(1, ROWS + 1)]
 
 
 PARTITIONED = (
