@@ -97,8 +97,7 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))
         for rows in _split(change.new_rows, work.batch_rows):
             unchecked.append(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))
-            # Each check scans the table.
-            if sum(batch.nbytes for batch in unchecked) >= batches.BATCH_BYTES:
+            if not work.may_defer_checks or sum(batch.nbytes for batch in unchecked) >= batches.BATCH_BYTES:
                 await work.check_added(pa.concat_tables(unchecked))
                 unchecked.clear()
             _add_progress(run, len(rows), len(rows))
@@ -106,7 +105,7 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     if unchecked:
         await work.check_added(pa.concat_tables(unchecked))
     await work.settle()
-    await run.engine.apply_queue.wait(run.engine.visible_lsn)
+    await run.engine.apply_queue.wait(run.engine.visible_lsn, ())
 
 
 def _split(rows: Sequence[Row] | pa.Table, size: int) -> Iterator[Any]:

@@ -57,6 +57,8 @@ class Validation:
     """Checks the rows of a table that keeps its storage. With `is_redefined`, the table gets a new id."""
 
     stage = "altering table"
+    #: Whether one :meth:`check_added`, which scans the table, may cover several batches.
+    may_defer_checks = True
 
     def __init__(
         self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_redefined: bool = True
@@ -175,6 +177,8 @@ class Rebuild(Validation):
     """Copies the rows. The first batch of a locked table stays in memory, because it may be the only one."""
 
     stage = "copy to tmp table"
+    #: Removing one of two rows with the same new key would remove both.
+    may_defer_checks = False
 
     def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_forced: bool) -> None:
         super().__init__(run, old, altered, is_online=is_online)

@@ -311,6 +311,16 @@ def test_a_copy_never_queues_up_in_the_row_store(local, client, monkeypatch):
     assert was_idle == [True] * 4
 
 
+def test_a_passing_duplicate_of_the_new_key_loses_no_row(local, client, monkeypatch):
+    create(client)
+    monkeypatch.setattr("aurora_mysql.engine.change_log._TAKE_BYTES", 1)
+    with PausedAlter(local, "DROP PRIMARY KEY, ADD PRIMARY KEY (u)") as alter:
+        query(client, "INSERT INTO t (id, u) VALUES (1000, 5)")
+        query(client, "DELETE FROM t WHERE id = 1000")
+        assert alter.finish() == 1062
+    assert query(client, "SELECT id FROM t WHERE u = 5") == [(5,)]
+
+
 def test_a_copy_pauses_in_proportion_to_the_load_but_at_most_half_of_the_time():
     assert [pacing.compute_pause_s(0.2, commits) for commits in (0, 1, 5000)] == [0, 0.01, 0.2]
 
