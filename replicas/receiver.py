@@ -138,8 +138,9 @@ class Receiver:
         await self._wait_for_ingestion()
         assembler = CommitAssembler(self._engine.directory)
         next_lsn = self._engine.visible_lsn + 1
+        records = self._read_records(next_lsn, to_lsn)
         while next_lsn <= to_lsn:
-            commits, last_lsn = await asyncio.to_thread(self._read, assembler, next_lsn, to_lsn)
+            commits, last_lsn = await asyncio.to_thread(self._read, assembler, records, next_lsn)
             if last_lsn < next_lsn:
                 first_lsn = await asyncio.to_thread(self._volume.first_lsn)
                 if first_lsn > next_lsn:
@@ -151,11 +152,20 @@ class Receiver:
         if assembler.partial:
             raise StorageError(f"record {to_lsn} is a VDL but does not end a commit")
 
-    def _read(self, assembler: CommitAssembler, from_lsn: int, to_lsn: int) -> tuple[list[Commit], int]:
+    def _read_records(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
+        """Yield the records. A new read scans its segment again, so one begins only if the copies may have changed."""
+        began_lsn = None
+        while from_lsn <= to_lsn and from_lsn != began_lsn:
+            began_lsn = from_lsn
+            for record in self._volume.read(from_lsn, to_lsn):
+                from_lsn = record.lsn + 1
+                yield record
+
+    def _read(self, assembler: CommitAssembler, records: Iterator[Record], from_lsn: int) -> tuple[list[Commit], int]:
         """Return a bounded batch of commits starting at `from_lsn`, and the last LSN read."""
         commits: list[Commit] = []
         last_lsn, size = from_lsn - 1, 0
-        for record in self._volume.read(from_lsn, to_lsn):
+        for record in records:
             if record.lsn != last_lsn + 1:
                 if record.lsn > from_lsn and last_lsn < from_lsn:
                     break  # the log begins later, which the caller detects
