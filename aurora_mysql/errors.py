@@ -836,6 +836,13 @@ def mysql_error(errno: int, *args: object) -> MySQLError:
     return MySQLError(errno, sqlstate, template % args if args else template.replace("%%", "%"))
 
 
+def spill_error(is_full: bool, cause: str) -> MySQLError:
+    """Return error 1114 or 1030 for the temporary file that has the rows of a large transaction."""
+    if is_full:
+        return MySQLError(1114, "HY000", f"The disk has no room for the transaction's temporary file: {cause}")
+    return mysql_error(1030, 168, f"the transaction's temporary file has failed: {cause}")
+
+
 def unsupported(what: str) -> MySQLError:
     """Return error 1235 for valid SQL that is not supported."""
     return mysql_error(1235, what)

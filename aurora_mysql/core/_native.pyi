@@ -305,7 +305,7 @@ class Transaction:
     view_lsn: int
     has_writes: bool
     rows_written: int
-    #: The approximate memory of the uncommitted rows, and of the input that a statement has collected.
+    #: The approximate memory of the uncommitted rows that are not on disk.
     size_bytes: int
 
     def __init__(self, core: Core, session: int, isolation: str, is_read_only: bool, is_autocommit: bool) -> None: ...
@@ -320,11 +320,10 @@ class Transaction:
     def list_written_tables(self) -> list[int]:
         """Return the tables in the order of their first writes, including those whose changes were undone."""
     def open_writes(self, table: int, key_kinds: Sequence[str]) -> TableWrites: ...
-    def add_input_bytes(self, size_bytes: int) -> None: ...
-    def give_size_priority(self) -> None:
-        """Have the limit on uncommitted rows refuse this transaction only if it exceeds the limit alone."""
-    def find_exceeded_limit(self) -> int | None:
-        """Return the limit on uncommitted rows in bytes, if it forbids this transaction to grow."""
+    def spill(self, directory: Path) -> None:
+        """Move the rows in memory to a temporary file, without the GIL. Raises the errors of `spill_error`."""
+    def merge_runs(self) -> bool:
+        """Merge a slice of the sorted runs in that file, without the GIL. Return True if none needed it."""
     def mark(self) -> _Mark:
         """Return a point for `roll_back`. Replaced images are kept only while a mark that needs them exists."""
     def roll_back(self, mark: _Mark) -> tuple[bool, list[tuple[int, _Row]]]:
@@ -337,32 +336,44 @@ class Transaction:
     def deactivate(self) -> None:
         """End the read view. The locks and rows stay."""
     def end(self) -> bool:
-        """Release a slice of the locks and rows, and return True if none remains."""
+        """Release the rows and a slice of the locks, and return True if none remains."""
 
 @final
 class TableWrites:
     """A transaction's uncommitted rows of one table. `engine/rows/own_rows.py` describes their use."""
 
     row_count: int
-    batch_row_count: int
+    size_bytes: int
+    is_spilled: bool
     #: Grows with every change.
     version: int
 
     def contains(self, key: _Row) -> bool: ...
     def find(self, key: _Row) -> tuple[bool, _Row | None]: ...
-    def write(self, change: _Change) -> bool:
-        """Record a change. Return False, without one, while the table has batches that are not expanded."""
-    def search(self, index: str, low: _Row, high: _Row, limit: int | None) -> list[_Row]:
-        """Return the rows between inclusive bounds of an index that is up to date."""
+    def write(self, change: _Change) -> None: ...
+    def search(self, index: str, values: _Row, limit: int | None) -> list[_Row]:
+        """Return the rows that have `values` in an index that is up to date."""
     def update_index(self, index: str, compute_key: Callable[[_Row], _Row | None]) -> bool:
         """Add a slice of the rows that an index lacks, and return True if it is now up to date."""
-    def list_rows(self, start: int, count: int) -> list[tuple[_Row, bool]]:
-        """Return rows in the order of their first writes, each with whether it is deleted."""
-    def list_net_changes(self, start: int, count: int) -> _NetChanges | None: ...
-    def list_batches(self) -> list[Any]: ...
-    def add_batch(self, batch: object, row_count: int, size_bytes: int) -> None: ...
-    def expand_batch(self, changes: Sequence[_Change], rest: tuple[object, int] | None) -> None:
-        """Replace the first batch with `changes`, and with a batch of its other rows and their number."""
+    def read_rows(self, start: bytes, size_bytes: int) -> tuple[Rows, Rows, bytes | None]:
+        """Return the written and the deleted rows from a stored key on, and the key at which the next part starts."""
+    def read_net_changes(self, start: bytes, size_bytes: int) -> tuple[_NetChanges, bytes | None]: ...
+    def list_net_changes(self) -> _NetChanges:
+        """Return the changes in the order of their first writes. None may be spilled."""
+
+@final
+class RowSpool:
+    """Sorts rows by the columns `order`, on disk beyond `memory_bytes`. Raises the errors of `spill_error`."""
+
+    is_spilled: bool
+
+    def __init__(self, directory: Path, memory_bytes: int, order: Sequence[int]) -> None: ...
+    def __len__(self) -> int: ...
+    def add_rows(self, rows: Rows) -> None: ...
+    def add_arrays(self, arrays: Sequence[object], are_decimal: Sequence[bool]) -> None:
+        """Add the rows of an Arrow batch from DuckDB."""
+    def read(self, start: int, count: int) -> Rows:
+        """Return up to `count` rows, or a few megabytes. `start` is 0 or the end of the previous read."""
 
 @final
 class Statement:
@@ -715,8 +726,8 @@ class RowWriter:
     def set_counts(self, counts: tuple[int, ...]) -> None: ...
     def expect_rows(self, count: int) -> None:
         """Set the number of ids to reserve when the first one is needed."""
-    def give_back_ids(self, ids: Sequence[int]) -> tuple[int, int]:
-        """Make the last generated ids the next ones again, and return the range of those that are reserved."""
+    def expect_empty_table(self) -> None:
+        """Have the writer look for primary keys only among the transaction's rows."""
     def summarize_insert(self, has_several_rows: bool, warnings: int, function_id: int) -> tuple[int, int, str]:
         """Return the affected rows, the insert id and the message for the client."""
 
@@ -766,10 +777,12 @@ class TextRows:
         """The number of values in the first row."""
     @property
     def size_bytes(self) -> int: ...
-    def build_columns(self, are_binary: Sequence[bool]) -> list[tuple[list[bytes], bool]] | None:
-        """Return the buffers of an Arrow string or binary array for each column, and whether it has a number.
+    @property
+    def has_expressions(self) -> bool: ...
+    def encode(self, start: int, stop: int, fields: Sequence[tuple[bool, bool]]) -> Rows | None:
+        """Return a slice of the rows. Each field says whether it is binary, and whether it accepts NULL.
 
-        Return None for a row of another width, invalid text, a binary literal or an expression.
+        Return None for a row of another width, or with a NULL that is not accepted.
         """
     def list_literals(self, start: int, stop: int, hex_class: type[bytes]) -> list[Any]:
         """Return the literals of a slice of the rows, as one list."""

@@ -136,7 +136,7 @@ class SchemaDraft:
         return bool(written)
 
     def _is_written(self, table: Table) -> bool:
-        return table.id in self._tx.handle.list_written_tables() and self._tx.own_rows(table).is_written
+        return table.id in self._tx.handle.list_written_tables() and bool(self._tx.own_rows(table))
 
     async def _copy(self, table: Table) -> None:
         engine, tx = self._engine, self._tx

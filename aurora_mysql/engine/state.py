@@ -48,8 +48,8 @@ from aurora_mysql.util.threads import ThreadPool
 _MAX_THREADS = 256
 #: The core's threads share one latch, so more of them would mostly wait for each other.
 _MAX_CORE_THREADS = 8
-#: By default, uncommitted rows may take 1/N of the memory. A commit needs at least twice their size again.
-_UNCOMMITTED_MEMORY_DIVISOR = 3
+#: By default, uncommitted rows may take 1/N of the memory. The others go to disk.
+_UNCOMMITTED_MEMORY_DIVISOR = 64
 
 log = logging.getLogger(__name__)
 

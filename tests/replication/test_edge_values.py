@@ -11,7 +11,7 @@ import pytest
 from pymysql.constants import FIELD_TYPE
 from pymysql.converters import encoders
 
-from aurora_mysql.sql.statements.row_writer.locked_rows import COLUMNAR_THRESHOLD
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
 from tests.support.cluster import Cluster
 from tests.support.column_samples import SESSION_SETUP, Samples, build_samples
 from tests.support.local_server import query
@@ -124,7 +124,7 @@ def write_load_file(link, samples, path):
     """Write the table's rows for LOAD DATA, followed by enough rows of NULLs to take the bulk paths."""
     with link.source.connect(database=link.database, conv=encoders, use_unicode=False) as connection:
         rows = query(connection, f"SELECT * FROM {samples.name}")
-    rows += [(b"%d" % (len(rows) + n), *[None] * len(samples.columns)) for n in range(COLUMNAR_THRESHOLD)]
+    rows += [(b"%d" % (len(rows) + n), *[None] * len(samples.columns)) for n in range(BATCH_ROWS)]
 
     def escape(value):
         return rb"\N" if value is None else re.sub(rb"[\\\t\n]", rb"\\\g<0>", value)

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
+
+import pytest
 
 from aurora_mysql.core import _native
 from aurora_mysql.engine.keys import Key, TableKeys
@@ -12,6 +13,7 @@ from aurora_mysql.engine.locks.manager import LockManager, Resource, next_sessio
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.transaction.transaction import Mark
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.spilled_changes import ChangeSpool
 
 
 def with_locks(work: Callable[[LockManager], Awaitable[None]], timeout_s: float = 30.0) -> None:
@@ -53,17 +55,17 @@ class WriteSet(OwnRows):
 
     def list_changes(self) -> list[TableChange]:
         """Return the changes that a commit would log."""
-        changes: list[TableChange] = []
-        with suppress(StopIteration):
-            self.collect_changes(changes).send(None)
-            raise AssertionError("so many rows need an event loop")
-        return changes
+        with pytest.raises(StopIteration) as done:  # Many rows would need an event loop.
+            self.collect_changes(ChangeSpool(None)).send(None)
+        return done.value.value
 
     def read_images(self) -> dict[Key, Row | None]:
-        self.expand()
         return read_images(self)
 
 
 def read_images(own: OwnRows) -> dict[Key, Row | None]:
-    """Return each expanded key with its row, or with None if it is deleted."""
-    return {own.keys.row_key(row): None if is_deleted else row for row, is_deleted in own.native.list_rows(0, len(own))}
+    """Return each written key with its row, or with None if it is deleted."""
+    images: dict[Key, Row | None] = {}
+    for rows, deleted in own.read_rows():
+        images |= {own.keys.row_key(row): row for row in rows} | dict.fromkeys(map(own.keys.row_key, deleted))
+    return images

@@ -83,7 +83,6 @@ def _size_caches(config: ClusterConfig) -> ClusterConfig:
     sizes: dict[str, Any]
     if config.memory_bytes:
         sizes = divide_memory(config.memory_bytes, given)
-        del sizes["uncommitted_rows_bytes"]  # exceeding it is an error, so it keeps its large default
     else:
         instances = len(config.instances) or config.readers + 1
         sizes = {

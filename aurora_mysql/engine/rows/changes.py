@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import TableKeys
-from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
 
 #: The largest number of rows in one change.
@@ -33,34 +32,3 @@ def deletion(table: Table, rows: Sequence[Row]) -> list[TableChange]:
     keys, width = TableKeys(table), len(table.columns)
     parts = (rows[start : start + CHANGE_ROWS] for start in range(0, len(rows), CHANGE_ROWS))
     return [build_change(keys, Rows(()), None, Rows(row[:width] for row in part)) for part in parts]
-
-
-def measure_columns(change: TableChange) -> int:
-    """Return the memory of a bulk change's Arrow columns, with its before-images."""
-    before = () if change.before is None else (change.before.upserts, change.before.deletes)
-    parts = (change.upserts, change.deletes, *before)
-    return sum([part.table.nbytes for part in parts if isinstance(part, ColumnRows | ColumnsBefore)])
-
-
-def split_change(change: TableChange, count: int) -> tuple[TableChange, TableChange]:
-    """Return the first `count` rows of a change, counting its deletions first, and the other rows."""
-    before, upserts = change.before, max(count - len(change.deletes), 0)
-    assert before is not None, "a transaction's changes have their before-images"
-    first, rest = (
-        TableChange(
-            change.table_id,
-            change.upserts[written],
-            change.deletes[deleted],
-            RowsBefore(None if before.upserts is None else before.upserts[written], before.deletes[deleted]),
-        )
-        for written, deleted in ((slice(upserts), slice(count)), (slice(upserts, None), slice(count, None)))
-    )
-    return first, rest
-
-
-def parts_of(rows: ColumnRows) -> Iterator[ColumnRows]:
-    """Yield `rows` in parts that fit one change."""
-    for start in range(0, len(rows), CHANGE_ROWS):
-        part = rows[start : start + CHANGE_ROWS]
-        assert isinstance(part, ColumnRows)
-        yield part

@@ -22,6 +22,7 @@ from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.spilled_changes import load_change
 
 #: Maximum estimated size of one session's temporary tables. Exceeding it raises error 1114.
 SESSION_LIMIT_BYTES = 1 << 30
@@ -155,7 +156,7 @@ class TemporaryTables:
     async def check_capacity(self, changes: Iterable[TableChange]) -> None:
         """Raise error 1114 if the rows that `changes` write would exceed the session's limit."""
         added_bytes: Counter[int] = Counter()
-        for change in changes:
+        for change in map(load_change, changes):
             for start in range(0, max(len(change.upserts), 1), _ROWS_PER_STEP):
                 if start:
                     await asyncio.sleep(0)

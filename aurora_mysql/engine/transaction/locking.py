@@ -10,7 +10,6 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.locks.report import count_held
-from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.row_reads import read_latest
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -66,7 +65,6 @@ async def get_for_update(
     if normal is None:
         return None
     own = tx.own_rows(table)
-    await own.expand_in_slices()
     is_written, row = own.find(normal)
     return row if is_written else await read_latest(tx, own.keys, normal)
 
@@ -153,10 +151,10 @@ def has_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool
     return held == "X" or (held == "S" and mode not in _WRITE_MODES)
 
 
-def has_exclusive_locks(tx: Transaction, table: Table, keys: Sequence[KeyValues]) -> bool:
-    """Return whether the transaction has an exclusive lock on the row of each key."""
+def has_write_locks(tx: Transaction, table: Table, keys: Sequence[KeyValues]) -> bool:
+    """Return whether the transaction has a U or X lock on the row of each key."""
     get_mode, normalize = tx.engine.locks.get_mode, tx.engine.keys_of(table).values_key
-    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) == "X" for key in keys)
+    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) in ("U", "X") for key in keys)
 
 
 def count_locks(tx: Transaction) -> int:
@@ -175,11 +173,11 @@ async def wait_for_lock(tx: Transaction) -> None:
     await tx.engine.locks.wait(tx.owner, tx.engine.get_lock_timeout_s(tx.ctx))
 
 
-async def expand_other_writers(tx: Transaction, table: Table) -> None:
-    """Let the core search the uncommitted rows of a table, which it indexes a slice at a time. Raises 1317."""
-    await TimeSlice(tx.ctx).yield_now()
-    for other in tx.engine.native.core.list_writers(table.id):
-        await OwnRows(other, tx.engine.keys_of(table)).expand_in_slices()
+async def wait_until_applied(tx: Transaction, table: Table) -> None:
+    """Wait until DuckDB has all commits to `table`."""
+    last_lsn = get_last_lsn(tx, table)
+    if last_lsn > tx.engine.applied_lsn:
+        await tx.engine.apply_queue.wait(last_lsn)
 
 
 @asynccontextmanager

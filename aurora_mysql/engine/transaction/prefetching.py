@@ -18,9 +18,8 @@ from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
-from aurora_mysql.engine.transaction.bulk_rows import wait_until_applied
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
-from aurora_mysql.engine.transaction.locking import get_last_lsn
+from aurora_mysql.engine.transaction.locking import get_last_lsn, wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import fetch_applied, get_stored
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row

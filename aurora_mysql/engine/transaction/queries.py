@@ -14,6 +14,7 @@ from aurora_mysql.catalog.collations.keys import has_irregular_chars, to_version
 from aurora_mysql.catalog.duckdb_schema import key_collations, match_condition, quote
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
+from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.columnstore.snapshot import (
     QueryResult,
     describe,
@@ -25,8 +26,11 @@ from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_curso
 from aurora_mysql.engine.transaction.query_cursor import open_cursor
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import counting_input, measure_rows
-from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.engine.transaction.write_input import (
+    WriteInput,
+    create_spool,
+    unpack_if_small,
+)
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream
 
@@ -39,7 +43,7 @@ STREAM_BATCH_ROWS = 2048
 _ARROW_NATIVE_TYPES = frozenset(
     (
         *("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT"),
-        *("BOOLEAN", "FLOAT", "DOUBLE", "VARCHAR", "BLOB", "DATE", "TIMESTAMP"),
+        *("BOOLEAN", "FLOAT", "DOUBLE", "VARCHAR", "BLOB", "DATE", "TIMESTAMP", "INTERVAL"),
     )
 )
 
@@ -124,7 +128,7 @@ async def query_value(tx: Transaction, sql: str, params: Sequence[Any]) -> Any:
     return await with_cursor(tx, run, ())
 
 
-async def query_columns(
+async def query_for_write(
     tx: Transaction,
     sql: str,
     params: Sequence[Any] = (),
@@ -132,46 +136,29 @@ async def query_columns(
     tables: Sequence[Table],
     latest: bool = False,
     relations: Mapping[str, Any] | None = None,
-) -> QueryResult | ColumnRows:
-    """Run :func:`run_query` for a write, with columns if Arrow represents all result types exactly. Raises 3170."""
+    order: Sequence[int] = (),
+) -> WriteInput:
+    """Run :func:`run_query` for a result that may be large, and sort it by the columns `order`. Raises 1114."""
 
-    def run(cursor: duckdb.DuckDBPyConnection) -> QueryResult | ColumnRows:
-        relation = _relation(cursor, sql, params)
+    def run(cursor: duckdb.DuckDBPyConnection) -> WriteInput:
+        relation, spool = _relation(cursor, sql, params), create_spool(tx, order)
         types = [str(kind) for kind in relation.types]
         if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
-            return ColumnRows(_fetch_columns(tx, relation))
-        rows: list[Row] = []
-        cursor.execute(*prepare_query(cursor, sql, params))
-        with counting_input(tx) as count:
-            while batch := cursor.fetchmany(STREAM_BATCH_ROWS):
-                count(measure_rows(batch))
-                rows += batch
-        return QueryResult(relation.columns, types, convert_fetched(rows, types))
+            are_decimal = [kind.startswith("DECIMAL") for kind in types]
+            with relation.to_arrow_reader(STREAM_BATCH_ROWS) as reader:
+                try:
+                    for batch in reader:
+                        spool.add_arrays(batch.columns, are_decimal)
+                except OSError as error:
+                    raise rebuild_duckdb_error(str(error)) from None
+        else:
+            cursor.execute(*prepare_query(cursor, sql, params))
+            while rows := cursor.fetchmany(STREAM_BATCH_ROWS):
+                spool.add_rows(Rows(convert_fetched(rows, types)))
+        return unpack_if_small(spool)
 
     async with open_cursor(tx, sql, params, tables, latest, relations) as cursor:
         return await call_duckdb(tx, cursor, run)
-
-
-def _fetch_columns(tx: Transaction, relation: duckdb.DuckDBPyRelation) -> pa.Table:
-    batches = []
-    with counting_input(tx) as count, relation.to_arrow_reader(STREAM_BATCH_ROWS) as reader:
-        try:
-            for batch in reader:
-                count(batch.get_total_buffer_size())
-                batches.append(batch)
-        except OSError as error:
-            raise rebuild_duckdb_error(str(error)) from None
-        return pa.Table.from_batches(batches, reader.schema)
-
-
-async def convert_to_rows(tx: Transaction, columns: ColumnRows) -> list[Row]:
-    """Convert a result of :func:`query_columns` to the rows that :func:`run_query` would return."""
-
-    def run(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
-        relation = cursor.from_arrow(columns.table)
-        return convert_fetched(relation.fetchall(), [str(kind) for kind in relation.types])
-
-    return await with_cursor(tx, run)
 
 
 async def query_stream(

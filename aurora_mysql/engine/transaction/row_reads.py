@@ -35,7 +35,6 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
     # The first read opens the read view, even if it finds one of the transaction's own rows.
     lsn = await take_view(tx) if tx.keeps_view and not table.temporary else 0
     own = tx.own_rows(table)
-    await own.expand_in_slices()
     is_written, row = own.find(normal)
     if is_written:
         return row
@@ -43,7 +42,6 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
         if tx.isolation == "READ-UNCOMMITTED" and not table.temporary:
             for other in tx.engine.native.core.list_writers(table.id):
                 uncommitted = OwnRows(other, keys)
-                await uncommitted.expand_in_slices()
                 written, row = uncommitted.find(normal)
                 if written:
                     return row
@@ -108,8 +106,6 @@ async def open_table(
         note_duckdb_reason(tx.ctx, DuckDbReason.FULL_SCAN if only_if_small else DuckDbReason.NOT_IN_ROW_STORE)
         raise NotLoadedError
     own = tx.own_rows(table) if tx.has_writes else None
-    if own is not None:
-        await own.expand_in_slices()
     return TableView(stored, lsn, own)
 
 

@@ -17,6 +17,7 @@ from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import run_to_end
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
+from aurora_mysql.redo.spilled_changes import ChangeSpool
 
 #: A point in a transaction: in its write set, and in the list of its locks. While it exists, the write set keeps the
 #: images that a rollback to it needs.
@@ -36,6 +37,8 @@ class Transaction:
     holds_view = allows_statement_view = False
     #: Whether the statement's calls of DuckDB should take long, and whether one did.
     expects_long = took_long = False
+    #: The number of its locks when the transaction last waited to replace them with table locks.
+    locks_at_escalation = 0
     #: Committed rows that were fetched in advance: a table's last LSN and the row of each value, by table and index.
     prefetched: dict[tuple[int, str], tuple[int, dict[Key, Row | None]]] | None = None
 
@@ -113,7 +116,7 @@ class Transaction:
         self.handle.add_table(table.id)
 
     def own_rows(self, table: Table) -> OwnRows:
-        """Return the transaction's uncommitted rows of `table`. Bulk changes may not be expanded yet."""
+        """Return the transaction's uncommitted rows of `table`."""
         own = self._own_rows.get(table.id)
         if own is None or own.keys.table is not table:
             own = self._own_rows[table.id] = OwnRows(self.handle, self.engine.keys_of(table))
@@ -219,17 +222,17 @@ class Transaction:
     async def freeze(self) -> tuple[list[TableChange], list[TableChange]]:
         """End reading and writing, and return the changes of stored tables and those of temporary tables.
 
-        The locks and rows stay until :meth:`discard`. Raises 1114 if the temporary tables would be too large.
+        The locks and rows stay until :meth:`discard`. Raises 1114 if the disk or the temporary tables have no room.
         """
         self.handle.deactivate()
         if self.id in self.engine.read_views:
             await self.engine.read_views.close(self.id)
-        changes: list[TableChange] = []
+        changes, spool = list[TableChange](), ChangeSpool(self.engine.directory)
         for table_id in self.handle.list_written_tables():
             # A temporary table may have been dropped, but Python has written it, and so has its keys.
             if (own := self._own_rows.get(table_id)) is None:
                 own = self.own_rows(self.engine.catalog.tables_by_id[table_id])
-            await own.collect_changes(changes)
+            changes += await own.collect_changes(spool)
         temporary = [change for change in changes if change.table_id >= FIRST_ID]
         if temporary:
             changes = [change for change in changes if change.table_id < FIRST_ID]

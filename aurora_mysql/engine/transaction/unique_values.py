@@ -12,7 +12,6 @@ from aurora_mysql.catalog.duckdb_schema import key_column_name, prefix_key_expre
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import (
     IndexColumns,
@@ -22,7 +21,6 @@ from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import (
     has_whole_table,
     lock_table,
-    try_lock_whole_table,
 )
 from aurora_mysql.engine.transaction.row_reads import (
     fetch_applied,
@@ -36,8 +34,6 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_batch import any_in_duckdb, any_in_row_store, any_unapplied
 from aurora_mysql.redo.record import Row
 
-#: Locks of one transaction beyond which bulk inserts ask for the whole table (a lock takes about 100 bytes).
-ESCALATION_LOCKS = 200_000
 #: The first write to a table of up to this size waits for a search for duplicated keys.
 _MAX_SEARCHED_ROWS = 1_000_000
 _MAX_DUPLICATED_KEYS = 10_000
@@ -52,7 +48,6 @@ async def find_unique(
     """
     await tx.use_table(table)
     keys, own = tx.engine.keys_of(table), tx.own_rows(table)
-    await own.expand_in_slices()
     if index is None or index is table.key_index:
         is_written, row = own.find(value)
         return row if is_written or is_only_own else await read_latest(tx, keys, value)
@@ -122,13 +117,6 @@ async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool 
             stored.unload()
         stored.duplicates_searched = True
     return bool(stored.duplicates)
-
-
-async def escalate_locks(tx: Transaction, table: Table) -> None:
-    """Give a transaction that holds very many row locks the lock on a table instead, if no other one uses it."""
-    if count_held(tx.engine.locks, tx.id).all > ESCALATION_LOCKS:
-        await tx.use_table(table)
-        try_lock_whole_table(tx, table)
 
 
 async def try_reserve_values(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:

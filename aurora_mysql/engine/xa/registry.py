@@ -29,12 +29,15 @@ from aurora_mysql.engine.xa.record import (
 )
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
+from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
 
 #: The maximum size of a prepared transaction's encoded rows and locks, before compression.
 MAX_STATE_BYTES = 32 << 20
+#: Rows of this many times the limit are refused before they are encoded in memory.
+_MAX_SHRINKAGE = 2
 #: Limits for all prepared transactions together. A new writer must restore them well within the promotion's timeout.
 MAX_PREPARED, MAX_TOTAL_ROWS, MAX_TOTAL_BYTES = 10_000, 500_000, 256 << 20
 #: The locks that are stored: on rows, unique values, tables and metadata. As in InnoDB, gap locks are not.
@@ -83,6 +86,7 @@ class XaRegistry:
             await transaction.use_table(table)
             await self._wait_until_writable(ctx)
             changes, temporary = await transaction.freeze()
+            self._check_limits(transaction.handle.rows_written, sum(map(measure_change, changes)) // _MAX_SHRINKAGE)
             locks = await _list_stored_locks(transaction)
             data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
             weight = transaction.handle.rows_written + len(locks)

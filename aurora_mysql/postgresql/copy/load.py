@@ -32,7 +32,7 @@ _SAFE_DIGITS = {types.INT2: 4, types.INT4: 9, types.INT8: 18}
 
 
 class LoadPlan:
-    """Converts the client's rows a chunk and a column at a time, and passes them to the engine's bulk insert."""
+    """Converts the client's rows a chunk and a column at a time, and passes them to the row writer."""
 
     def __init__(self, copy: Copy, target: Target) -> None:
         self._copy, self._target, self._scope = copy, target, target.scope
@@ -52,7 +52,6 @@ class LoadPlan:
         data, is_last, line = b"", False, 1 + self._copy.has_header
         while not is_last:
             data, is_last = await _receive_chunk(session, data)
-            inserter.limit.add_text(len(data))
             try:
                 rows, data = await asyncio.to_thread(reader.read, data, is_last)
             except PgError as error:
@@ -161,6 +160,6 @@ def _apply_modifier(own: ValueType, text: str) -> str | None:
 
 
 def _parse_all(codec: ColumnCodec, texts: list[str | None]) -> list[Any]:
-    """Return the engine's inputs. Numbers stay text as in plain chunks, since a mixed column cannot be vectorized."""
+    """Return the engine's inputs. Numbers stay text, as in plain chunks."""
     values = list(map(codec.parse, texts))
     return texts if codec.accepts_text and codec.attribute.type_oid in (*types.INTEGERS, types.NUMERIC) else values

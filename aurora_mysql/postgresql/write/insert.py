@@ -72,7 +72,6 @@ class InsertPlan:
             if self._query is None:
                 await inserter.add_rows(await self._compute_rows(session, params, [()]))
             while batches:
-                inserter.limit.add_text(len(batches[0]))
                 for messages in split_rows(batches.popleft()):
                     inputs = await map_rows(session, _decode_row, messages)
                     await inserter.add_rows(await self._compute_rows(session, params, inputs))

@@ -7,6 +7,7 @@ from typing import Any
 
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
@@ -18,17 +19,12 @@ from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.postgresql.write.triggers import Texts
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.statements.dml.bulk.insert import BULK_ROW_THRESHOLDS, ColumnInserter
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, Rows, RowWriter
+from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
-#: Rows are collected up to this number, because each vectorized insert checks its keys against all earlier ones.
-_BULK_ROWS = 100_000
-_MIN_BULK_ROWS = max(BULK_ROW_THRESHOLDS)
-_BATCH_ROWS = 500
 
-
-class Inserter(ColumnInserter):
+class Inserter(RowInserter):
     """Takes values for the columns `codecs`. `written` has the rows if RETURNING needs them."""
 
     def __init__(
@@ -44,14 +40,12 @@ class Inserter(ColumnInserter):
         self._codecs = [*codecs, *(codec for codec in target.generating_codecs if codec not in codecs)]
         super().__init__(target.get_plan(self._codecs), session.ctx, tx, several=True)
         self._updated_count = 0
-        self._pending: list[list[Any]] = [[] for _ in self._codecs]
-        self._pending_count = 0
         self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
         self._before, self._after = (target.row_triggers[timing, "INSERT"] for timing in ("BEFORE", "AFTER"))
         self._needs_rows |= bool(self._before or self._after)
         #: Set while a row is built that a trigger may still correct.
         self._is_provisional = False
-        self.limit = SizeLimit()
+        self._limit = SizeLimit()
         self.written: list[Row] = []
         #: The rows in `written` without their hidden keys, which the row writer adds last.
         self._affected_rows: set[Row] = set()
@@ -61,46 +55,31 @@ class Inserter(ColumnInserter):
         return self.counts.affected + self._updated_count
 
     async def add_columns(self, columns: Sequence[Sequence[Any]], count: int) -> None:
-        """Add `count` rows, given as one sequence for each column."""
-        for at, pending in enumerate(self._pending):
-            pending += columns[at] if at < len(columns) else [DEFAULT] * count
-        self._pending_count += count
-        if self._pending_count > _BULK_ROWS:
-            await self._flush(self._pending_count - _MIN_BULK_ROWS)  # the rest keeps the last batch vectorized
+        """Insert `count` rows, given as one sequence for each column."""
+        await lock_table(self.tx, self._target.table, "IX")
+        for start in range(0, count, BATCH_ROWS):
+            size = min(count - start, BATCH_ROWS)
+            batch = [list(values[start : start + size]) for values in columns]
+            batch += [[DEFAULT] * size for _ in self._codecs[len(columns) :]]
+            for codec in self._target.generating_codecs:
+                await self._generate_defaults(codec, batch[self._codecs.index(codec)])
+            await self._insert(list(zip(*batch, strict=True)) or [()] * size)
 
     async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
-        """Add rows, whose values may be DEFAULT. A vectorized insert doesn't take that."""
-        if len(rows) == 1 and not self._pending_count and not self._target.generating_codecs:
+        """Insert rows, whose values may be DEFAULT."""
+        if len(rows) == 1 and not self._target.generating_codecs:
             await self._insert(rows)
-            return
-        self._needs_rows = self._needs_rows or any(value is DEFAULT for row in rows for value in row)
-        await self.add_columns(list(zip(*rows, strict=True)), len(rows))
+        else:
+            await self.add_columns(list(zip(*rows, strict=True)), len(rows))
 
     async def finish(self) -> None:
-        if self._pending_count:
-            await self._flush(self._pending_count)
         await self.run("require_parents", self.written if self._target.references_itself else ())
 
-    async def _flush(self, count: int) -> None:
-        await lock_table(self.tx, self._target.table, "IX")
-        columns = [pending[:count] for pending in self._pending]
-        self._pending = [pending[count:] for pending in self._pending]
-        self._pending_count -= count
-        for codec in self._target.generating_codecs:
-            values = columns[self._codecs.index(codec)]
-            if places := [at for at, value in enumerate(values) if value is DEFAULT]:
-                defaults = await generate_defaults(self._session, self._target.table, codec, len(places))
-                for at, default in zip(places, defaults, strict=True):
-                    values[at] = default
-            # The row writer reports a NULL, which a vectorized insert would take as a request for an id.
-            self._needs_rows |= codec.column.auto_increment and None in values
-        is_columnar = count >= _MIN_BULK_ROWS and not self._needs_rows and await self.try_insert_columns(columns)
-        self.limit.add_rows(count, len(self._target.columns), is_columnar=is_columnar)
-        if is_columnar:
-            return
-        for start in range(0, count, _BATCH_ROWS):
-            rows = list(zip(*[values[start : start + _BATCH_ROWS] for values in columns], strict=True))
-            await self._insert(rows or [()] * min(count - start, _BATCH_ROWS))
+    async def _generate_defaults(self, codec: ColumnCodec, values: list[Any]) -> None:
+        if places := [at for at, value in enumerate(values) if value is DEFAULT]:
+            defaults = await generate_defaults(self._session, self._target.table, codec, len(places))
+            for at, default in zip(places, defaults, strict=True):
+                values[at] = default
 
     async def _insert(self, rows: Sequence[Sequence[Value]]) -> None:
         if not self._needs_rows:
@@ -146,6 +125,8 @@ class Inserter(ColumnInserter):
                 self._record(updated[:width])
 
     def _record(self, row: Row) -> None:
+        self._limit.add_rows(1, len(row))
+        self._limit.add_text(sum([len(value) for value in row if isinstance(value, str | bytes)]))
         self.written.append(row)
         if self._on_conflict is not None:
             self._affected_rows.add(row)

@@ -14,9 +14,9 @@ from typing import NamedTuple
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.runner import Query

@@ -1,4 +1,4 @@
-"""Limit the memory of one write, whose rows all stay in memory until the commit."""
+"""Limit the memory of the rows that one write keeps as Python values."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.util.system_memory import memory_bytes
 
 MAX_WRITE_BYTES = memory_bytes() // 4
-#: The memory of a row with its lock, and of a value as a Python object and in a column, apart from its text.
-_ROW_BYTES, _OBJECT_BYTES, _CELL_BYTES = 700, 80, 16
+#: The memory of a row with its lock, and of a value as a Python object, apart from its text.
+_ROW_BYTES, _OBJECT_BYTES = 700, 80
 #: The text of a value is in the write set and in the redo record.
 _TEXT_COPIES = 2
 
@@ -20,8 +20,8 @@ class SizeLimit:
     def add_text(self, size_bytes: int) -> None:
         self._add(size_bytes * _TEXT_COPIES)
 
-    def add_rows(self, count: int, width: int, *, is_columnar: bool = False) -> None:
-        self._add(count * (width * _CELL_BYTES if is_columnar else _ROW_BYTES + width * _OBJECT_BYTES))
+    def add_rows(self, count: int, width: int) -> None:
+        self._add(count * (_ROW_BYTES + width * _OBJECT_BYTES))
 
     def _add(self, size_bytes: int) -> None:
         self._size_bytes += size_bytes

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
@@ -10,9 +9,8 @@ from itertools import groupby
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import CatalogDelta, Table
-from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change, delete_columns
 from aurora_mysql.engine.transaction.locking import lock_table
-from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
+from aurora_mysql.engine.transaction.queries import query_for_write
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.postgresql.errors import PgError
@@ -20,18 +18,17 @@ from aurora_mysql.postgresql.messages import encode_notice
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.mirror.names import read_start
 from aurora_mysql.postgresql.mirror.schema import Relation
-from aurora_mysql.postgresql.rows.expressions import map_rows
 from aurora_mysql.postgresql.statement import Needs, Outcome, Session, Statement
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.postponed import refuse_postponed
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.executor.autocommit import run_plan
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan
 from aurora_mysql.sql.statements.ddl.tables import truncate_together
-from aurora_mysql.sql.statements.dml.bulk.conversion import to_storage_rows
-from aurora_mysql.sql.statements.row_writer.locked_rows import COLUMNAR_THRESHOLD
+from aurora_mysql.sql.statements.row_writer.plan import WritePlan
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 
 async def plan_truncate(session: Session, statement: Statement) -> TruncatePlan:
@@ -118,13 +115,9 @@ class TruncatePlan:
             await lock_table(tx, table, "X")
         if session.catalog is not self._schema.catalog:
             raise StalePlanError  # another table may now reference one of these
+        plan_ctx = make_runtime_context(session.executor.services, session.ctx)
         for table in self._tables:
             sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
-            result = await query_columns(tx, sql, tables=[table], latest=True)
-            if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD and can_bulk_change(tx, table):
-                columns = await asyncio.to_thread(to_storage_rows, table, result)
-                if columns is not None:
-                    delete_columns(tx, table, columns)
-                    continue
-            rows = await convert_to_rows(tx, result) if isinstance(result, ColumnRows) else result.rows
-            await map_rows(session, partial(tx.delete, table), rows)
+            writer = TableWriter(table, plan_ctx, fires_triggers=False, builds_rows=False)
+            rows = await query_for_write(tx, sql, tables=[table], latest=True, order=table.key_positions)
+            await RowWriter(WritePlan(writer), session.ctx, tx).run_all("remove", rows)

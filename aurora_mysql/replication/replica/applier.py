@@ -16,10 +16,9 @@ from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.locking import count_locks, try_lock_whole_table
+from aurora_mysql.engine.transaction.large_writes import escalate_locks
 from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
-from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
@@ -88,7 +87,6 @@ class Applier:
         if self._is_prepared_already(parts[0]):
             parts[0].steps.clear()
         tx = self._tx = self._tx or self._engine.begin(self._ctx, isolation="READ-COMMITTED")
-        tx.handle.give_size_priority()  # an error stops replication, so local clients must not cause one
         self._ctx.origin_server_id = parts[0].server_id
         await self._prefetch(tx, parts)
         for number, part in enumerate(parts):
@@ -120,8 +118,7 @@ class Applier:
         lookups: dict[tuple[int, str], tuple[Table, Index, list[Key]]] = {}
         for name, changes in by_table.items():
             await self._tables[name].prepare(tx, changes)
-            if count_locks(tx) > ESCALATION_LOCKS:
-                try_lock_whole_table(tx, self._tables[name].table)
+            await escalate_locks(tx, self._tables[name].table)
             for table, index, values in self._tables[name].list_lookups(changes):
                 if await should_prefetch(tx, table, index):
                     lookups.setdefault((table.id, index.name), (table, index, []))[2].extend(values)

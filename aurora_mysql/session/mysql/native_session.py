@@ -48,8 +48,6 @@ LEND_AFTER = 8
 _LINK_COMMAND_WEIGHT = 4
 #: The number doubles up to this limit whenever the socket comes back too soon.
 _MAX_LEND_AFTER = 256
-#: Larger bulk changes stay in Arrow until a statement in Python needs their rows.
-_MAX_EXPANDED_ROWS = 10_000
 #: The event loop asks the core at this interval whether a lock wait has timed out.
 _LOCK_CHECK_INTERVAL_S = 0.1
 #: COM_QUERY and COM_STMT_EXECUTE.
@@ -255,7 +253,7 @@ class NativeSession:
 
     def _enter(self, session: _native.Session, payload: bytes) -> bool:
         self._move_to_core(session)
-        return self._try_run(payload) or (self._try_expand_batches() and self._enter(session, payload))
+        return self._try_run(payload)
 
     def _move_to_core(self, session: _native.Session) -> None:
         ctx, prepared = self._handler.ctx, self.prepared
@@ -277,26 +275,14 @@ class NativeSession:
         if not self._try_lend(link):
             self.leave()
 
-    def _try_expand_batches(self) -> bool:
-        """Expand the bulk changes that have made the core decline, if that takes only milliseconds."""
-        transaction, tables = self._handler.ctx.transaction, self._services.engine.catalog.tables_by_id
-        if self._declined is not PythonReason.BULK_ROWS or transaction is None:
-            return False
-        written = [transaction.own_rows(tables[at]) for at in transaction.handle.list_written_tables() if at in tables]
-        if not 0 < sum(own.native.batch_row_count for own in written) <= _MAX_EXPANDED_ROWS:
-            return False
-        for own in written:
-            own.expand()
-        return True
-
     # -- in the core ------------------------------------------------------------------------------------------------
 
     def try_continue(self, payload: bytes) -> bool:
         """Start the next command of a session that is in the core, or leave the core and return False."""
         if self._try_run(payload):
             return True
-        # The statement may still run in the core once it is compiled or bound, or its rows are expanded.
-        self._skips_next = self._declined not in (None, PythonReason.BULK_ROWS)
+        # The statement may still run in the core once it is compiled or bound.
+        self._skips_next = self._declined is not None
         return False
 
     def _try_run(self, payload: bytes) -> bool:
@@ -411,7 +397,7 @@ class NativeSession:
             self._lend_after = min(2 * self._lend_after, _MAX_LEND_AFTER) if is_soon else LEND_AFTER
         self._declined = None if left.declined is None else PythonReason(left.declined)
         is_statement = left.unread[4:5] in _STATEMENT_COMMANDS and not (was_lent and self._channel.is_link)
-        self._skips_next = is_statement and self._declined is not PythonReason.BULK_ROWS
+        self._skips_next = is_statement
         self._channel.take_back(left, was_lent=was_lent)
 
     def _fail_wait(self, errno: int, record: tuple[Any, ...]) -> None:

@@ -80,12 +80,16 @@ class TargetQuery(CompiledQuery):
     #: The rows come in the order of ORDER BY or of the searched index.
     ordered: bool
 
+    @property
+    def sort_positions(self) -> list[int]:
+        """The positions of the first target's key in a row, or none if the rows are `ordered`."""
+        targets = () if self.ordered else self.targets[:1]
+        return [first.start + first.positions.index(at) for first in targets for at in first.table.key_positions]
+
     async def in_key_order(self, rows: Sequence[Row]) -> Sequence[Row]:
         """Sort `rows` by key, the order in which InnoDB would lock them, unless they are `ordered`."""
-        if self.ordered or len(rows) < 2 or not self.targets:
+        if len(rows) < 2 or not (key := self.sort_positions):
             return rows
-        first = self.targets[0]
-        key = [first.start + first.positions.index(at) for at in first.table.key_positions]
         try:
             return await sort_in_slices(rows, itemgetter(*key))
         except TypeError:

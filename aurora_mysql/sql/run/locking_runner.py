@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import TableView
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import (
     check_writer,
-    expand_other_writers,
     get_last_lsn,
     lock_whole_table,
     try_lock_whole_table,
@@ -128,7 +126,7 @@ class _Runner:
             except RestartInDuckDB:
                 if attempt.reason is DuckDbReason.NOT_IN_ROW_STORE and uses_store:
                     uses_store = False
-                elif not await self._try_remove_obstacle(attempt, tables):
+                elif not await self._try_remove_obstacle(attempt):
                     del ctx.warnings[warning_count:]
                     return self._give_up(attempt.reason)
                 follows_pass = False
@@ -156,13 +154,12 @@ class _Runner:
             if time_slice.is_over():
                 await time_slice.yield_now()
 
-    async def _try_remove_obstacle(self, attempt: Attempt, tables: Sequence[Table]) -> bool:
-        """Wait for the lock, or expand the bulk rows, at which a pass has stopped. Return False for other causes."""
+    async def _try_remove_obstacle(self, attempt: Attempt) -> bool:
+        """Return True once a pass can go on after a lock wait, or after indexing a slice of others' rows."""
         if attempt.declined == "lock_wait":
             if not attempt.execution.is_queued:
                 raise mysql_error(3572)
             await wait_for_lock(self._tx)
         elif attempt.declined == "bulk_rows":
-            for table in tables:
-                await expand_other_writers(self._tx, table)
+            await TimeSlice(self._run.ctx).yield_now()
         return attempt.declined in ("lock_wait", "bulk_rows")

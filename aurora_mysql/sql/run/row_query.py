@@ -7,9 +7,8 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
-from aurora_mysql.core._native import PacketEncoder
+from aurora_mysql.core._native import PacketEncoder, RowSpool
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import Plan, ReadPlan
 from aurora_mysql.sql.context.session import SessionContext
@@ -37,10 +36,10 @@ class RowQuery:
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         return await self._try_encode(ctx, tx, params) or await self.general.run_packed(ctx, tx, params)
 
-    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
-        """Run the query for a caller that accepts columnar results."""
-        run_general: Any = getattr(self.general, "run_columns", self.general.run)
-        result: Result | ColumnRows = await self._try_run(ctx, tx, params) or await run_general(ctx, tx, params)
+    async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool:
+        """Run the query for a caller that accepts a large result in a spool."""
+        run_general: Any = getattr(self.general, "run_spooled", self.general.run)
+        result: Result | RowSpool = await self._try_run(ctx, tx, params) or await run_general(ctx, tx, params)
         return result
 
     async def _try_run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet | None:

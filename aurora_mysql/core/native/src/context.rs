@@ -15,7 +15,7 @@ pub type Tag = Arc<dyn Any + Send + Sync>;
 pub enum Declined {
     /// The core has no statement for the command. Python knows why.
     NotCompiled,
-    /// A transaction has rows in Arrow batches, which Python must expand first.
+    /// Another transaction has more rows than one step can index.
     BulkRows,
     ChangedLiteral,
     Constraint,

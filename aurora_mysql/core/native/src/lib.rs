@@ -30,6 +30,7 @@ mod routing;
 mod rows;
 mod session;
 mod socket;
+mod spill;
 mod store;
 mod text_rows;
 mod tls;

@@ -1,4 +1,4 @@
-"""Build the rows of a table that does not exist yet, in session memory, using INSERT's code path.
+"""Build the rows of a table that does not exist yet, using INSERT's code path.
 
 CREATE TABLE ... SELECT and rebuilds that compute values log these rows together with the definition, so the change is
 atomic for other sessions and for crash recovery.
@@ -7,39 +7,34 @@ atomic for other sessions and for crash recovery.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import Any
 
-from aurora_mysql.catalog.model import Column, Index, Table
-from aurora_mysql.engine.rows.changes import insertion
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
-from aurora_mysql.engine.transaction.bulk_rows import prepare_initial_rows
-from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import collect_rows
-from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.metadata import derive_stored_type
 from aurora_mysql.sql.bound_tree.queries import OutputColumn
 from aurora_mysql.sql.compiler.queries import describe_query
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.ddl.nodes import ColumnSpec, TableSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.parser import parse_fingerprint
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.result import Ok
 from aurora_mysql.sql.result_types import NO_DEFAULT_VALUE
 from aurora_mysql.sql.run.row_query import through_duckdb
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
-from aurora_mysql.sql.statements.dml.insert import InsertPlan
+from aurora_mysql.sql.statements.dml.insert import InsertPlan, read_query
+from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
-from aurora_mysql.sql.statements.select.select_plan import SelectPlan
 
 #: A key that no real table can have.
 _SCRATCH_KEY = ("#", "#filling")
@@ -58,17 +53,12 @@ async def open_scratch_table(run: DdlRun, table: Table) -> AsyncIterator[Tempora
         temporary.remove(_SCRATCH_KEY)
 
 
-def to_table_changes(rows: TemporaryRows, columns: ColumnRows | None, table: Table) -> list[TableChange]:
-    """Return the changes that insert `columns`, or else `rows`, into the empty `table`."""
-    return insertion(table, list(rows.rows.values()) if columns is None else columns)
-
-
 @dataclass
 class SelectResult:
     """The result of the query in CREATE TABLE ... SELECT, with values as a client would see them."""
 
     columns: list[OutputColumn]
-    rows: list[tuple[Value, ...]] | ColumnRows
+    rows: WriteInput
 
 
 async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> SelectResult:
@@ -88,24 +78,14 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
     with privileges.check_after_planning(engine.catalog, ctx, plan_ctx.needs):
         tables = plan_materialized_subqueries(tree, plan_ctx, plan_select)
         outputs = describe_query(tree.copy(), plan_ctx)
-        # Force DuckDB, so that a large result arrives as columns.
+        # Force DuckDB, so that a large result arrives in a spool.
         plan = through_duckdb(plan_select(tree, plan_ctx))
         if tables:
             plan = MaterializingPlan(tables, plan)
     transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
     diagnostics(ctx).strict = is_strict
     try:
-        reading = ctx.transaction or transaction
-        if isinstance(plan, SelectPlan):
-            result: Any = await plan.run_columns(ctx, reading, shape.params)
-        else:
-            result = await plan.run(ctx, reading, shape.params)
-        if isinstance(result, ColumnRows):
-            rows: Any = result
-        elif isinstance(result.rows, list):
-            rows = [tuple(row) for row in result.rows]
-        else:
-            rows = [tuple(row) for row in await collect_rows(reading, result.rows)]
+        rows = await read_query(plan, ctx, ctx.transaction or transaction, shape.params)
     finally:
         diagnostics(ctx).strict = False
         await transaction.rollback()
@@ -154,58 +134,35 @@ def _to_column_spec(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     return spec
 
 
-async def insert_selected(
-    run: DdlRun, spec: TableSpec, rows: TemporaryRows, selected: SelectResult, *, columns: bool = False
-) -> tuple[Ok, ColumnRows | None]:
-    """Insert the query's rows into the in-memory table, or with `columns` possibly return them as columns."""
-    engine, ctx = run.engine, run.ctx
-    table = rows.table
-    plan_ctx = run.make_context(engine.catalog, spec.select)
-    targets: list[Column] = []
-    for output in selected.columns:
-        column = table.column(output.name)
-        assert column is not None, "the table was made from these columns"
-        targets.append(column)
-    plan = InsertPlan(table, targets, plan_ctx, replace=spec.replace_rows, ignore=spec.ignore_rows)
-    plan.query = _ConstantRows(selected.rows)
-    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
-    captured: list[ColumnRows] = []
-
-    async def keep(table: Table, rows: ColumnRows, unique: Sequence[Index]) -> bool:
-        # Take all rows or none, because the row path would not check for duplicates against these.
-        if not columns or len(rows) < len(selected.rows):
-            return False
-        accepted = await prepare_initial_rows(transaction, table, rows, unique)
-        captured.extend([] if accepted is None else [accepted])
-        return accepted is not None
-
-    plan.put_columns = keep
-    try:
-        result = await plan.run(ctx, transaction, ())
+async def insert_selected(run: DdlRun, spec: TableSpec, table: Table, selected: SelectResult) -> Ok:
+    """Insert the query's rows into a temporary table."""
+    async with _inserting(run, spec, table, selected) as (result, transaction):
         await transaction.commit()
+        return result
+
+
+async def build_changes(
+    run: DdlRun, spec: TableSpec, scratch: Table, selected: SelectResult
+) -> tuple[Ok, list[TableChange]]:
+    """Return the changes that would insert the query's rows into an empty scratch table."""
+    async with _inserting(run, spec, scratch, selected) as (result, transaction):
+        return result, await transaction.own_rows(scratch).collect_changes(ChangeSpool(run.engine.directory))
+
+
+@asynccontextmanager
+async def _inserting(
+    run: DdlRun, spec: TableSpec, table: Table, selected: SelectResult
+) -> AsyncIterator[tuple[Ok, Transaction]]:
+    engine, ctx = run.engine, run.ctx
+    plan_ctx = run.make_context(engine.catalog, spec.select)
+    targets = [table.columns[table.position[output.name.lower()]] for output in selected.columns]
+    plan = InsertPlan(table, targets, plan_ctx, replace=spec.replace_rows, ignore=spec.ignore_rows)
+    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=True)
+    try:
+        ctx.id_from_function = 0
+        inserter = RowInserter(plan.target, ctx, transaction, several=True)
+        async for batch in read_batches(selected.rows):
+            await inserter.insert_rows(batch)
+        yield inserter.build_result(), transaction
     finally:
         await transaction.rollback()
-    assert isinstance(result, Ok)
-    return result, captured[0] if captured else None
-
-
-class _ConstantRows:
-    """A `Plan` that returns precomputed rows."""
-
-    columns: list[ResultColumn] | None = None
-    writes = False
-    is_ddl = False
-    needs_transaction = True
-    cacheable = False
-
-    def __init__(self, rows: list[tuple[Value, ...]] | ColumnRows) -> None:
-        self._rows = rows
-
-    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> ResultSet:
-        assert tx is not None
-        return ResultSet(
-            [], await convert_to_rows(tx, self._rows) if isinstance(self._rows, ColumnRows) else self._rows
-        )
-
-    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
-        return self._rows if isinstance(self._rows, ColumnRows) else ResultSet([], self._rows)

@@ -24,10 +24,9 @@ from aurora_mysql.sql.statements.ddl.partitions.alter import apply_partitioning
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
 from aurora_mysql.sql.statements.ddl.populate import (
     add_selected_columns,
-    insert_selected,
+    build_changes,
     open_scratch_table,
     run_select,
-    to_table_changes,
 )
 from aurora_mysql.sql.statements.ddl.session_rules import (
     add_generated_key,
@@ -77,7 +76,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
         for parent in sorted(_list_parents(run, table), key=lambda parent: parent.id):
             await (await stack.enter_async_context(engine.with_alter_turn(ctx, parent))).lock_table()
         rows = await stack.enter_async_context(open_scratch_table(run, table))
-        result, columns = await insert_selected(run, spec, rows, selected, columns=True)
+        result, changes = await build_changes(run, spec, rows.table, selected)
         async with engine.with_table_exclusive(ctx, ()):
             if _is_skipped(run, spec):
                 return ok_with_note(run, 1050, spec.name)
@@ -86,7 +85,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
             table = dataclasses.replace(
                 table.with_new_storage(run.catalog.next_table_id), auto_increment=engine.auto_increment.peek(rows.table)
             )
-            await _commit_new_table(run, table, to_table_changes(rows, columns, table))
+            await _commit_new_table(run, table, [dataclasses.replace(one, table_id=table.id) for one in changes])
     return result
 
 

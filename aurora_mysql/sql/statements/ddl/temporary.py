@@ -83,10 +83,8 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
     _add(run, table)
     if selected is None:
         return Ok()
-    rows = run.ctx.temporary.rows_of(table.id)
-    assert rows is not None, "it was just added"
     try:
-        return (await insert_selected(run, spec, rows, selected))[0]
+        return await insert_selected(run, spec, table, selected)
     except BaseException:
         run.ctx.temporary.remove(key)
         raise

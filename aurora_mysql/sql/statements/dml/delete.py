@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import clear_in_slices
-from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
-from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import list_rows, read_batches
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bound_tree.tree import Run
@@ -24,9 +21,6 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
-from aurora_mysql.sql.statements.dml.bulk.conversion import to_storage_rows
-from aurora_mysql.sql.statements.dml.bulk.update import has_distinct_keys
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
@@ -55,7 +49,7 @@ class DeletePlan:
     ) -> None:
         self._services, self.query, self._stateful, self.ignore = plan_ctx.services, query, stateful, ignore
         self.columns: list[ResultColumn] | None = None
-        self.cacheable, self._is_joined = query.cacheable and stateful is None, is_joined
+        self.cacheable = query.cacheable and stateful is None
         self.targets = [
             WritePlan(
                 TableWriter(one.table, plan_ctx, builds_rows=False),
@@ -75,46 +69,28 @@ class DeletePlan:
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
-        writers, first = [RowWriter(target, ctx, tx) for target in self.targets], self.targets[0].writer
-        is_simple = self._stateful is None and len(writers) == 1 and not first.triggers and not self.repeats_search
-        as_columns = is_simple and can_bulk_change(tx, first.table)
-        rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, as_columns=as_columns)
-        if isinstance(rows, ColumnRows):
-            if (count := await self._try_delete_columns(first.table, rows, ctx, tx)) is not None:
-                return Ok(count)
-            rows = list(await self.query.in_key_order(await convert_to_rows(tx, rows)))
+        writers = [RowWriter(target, ctx, tx) for target in self.targets]
+        rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params)
         if self._stateful is not None:
+            rows = await list_rows(rows)
             row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
             rows = [row for row in rows if await row_filter.matches(row)]
         for writer in writers:
-            await writer.run("delete", rows)
+            await writer.run_all("delete", rows)
         if self.repeats_search:
             await self._delete_more(writers[0], len(rows), params)
-        await clear_in_slices(rows)
+        if isinstance(rows, list):
+            await clear_in_slices(rows)
         return Ok(sum([writer.counts.affected for writer in writers]))
 
     async def _delete_more(self, writer: RowWriter, wanted: int, params: Sequence[Value]) -> None:
         """Search again until `wanted` rows are deleted, or none is left."""
         while (deleted := writer.counts.affected) < wanted:
             rows = await find_and_lock_rows(self.query, self._services, writer.ctx, writer.tx, params)
-            assert isinstance(rows, list)
-            await writer.run("delete", rows[: wanted - deleted])
+            async for batch in read_batches(rows):
+                await writer.run("delete", batch[: wanted - writer.counts.affected])
             if writer.counts.affected == deleted:
                 return
-
-    async def _try_delete_columns(
-        self, table: Table, rows: ColumnRows, ctx: SessionContext, tx: Transaction
-    ) -> int | None:
-        """Run the vectorized delete and return the number of rows, or None if nothing was done."""
-        convert = _to_distinct_rows if self._is_joined else to_storage_rows
-        deleted = await asyncio.get_running_loop().run_in_executor(tx.engine.executor, convert, table, rows)
-        if deleted is None or not can_bulk_change(tx, table):
-            return None
-        savepoint = tx.statement_mark()
-        if await BulkConstraintChecker(ctx, tx).delete(table, deleted):
-            return len(deleted)
-        tx.rollback_to_mark(savepoint)
-        return None
 
 
 def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
@@ -151,9 +127,3 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
 def _cascades_to_itself(table: Table) -> bool:
     name = table.database, table.name
     return any(key.on_delete == "CASCADE" and (key.ref_database, key.ref_table) == name for key in table.foreign_keys)
-
-
-def _to_distinct_rows(table: Table, result: ColumnRows) -> ColumnRows | None:
-    """Return the rows of `table` in a join's result, or None if one occurs more than once."""
-    rows = to_storage_rows(table, result)
-    return rows if rows is not None and has_distinct_keys(table, rows) else None

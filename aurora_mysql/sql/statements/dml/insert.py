@@ -10,13 +10,11 @@ from typing import Any, Protocol, runtime_checkable
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.core._native import RowSpool, TextRows
 from aurora_mysql.engine.transaction.locking import queue_for_table
-from aurora_mysql.engine.transaction.queries import convert_to_rows
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import collect_rows
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
 from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
@@ -27,17 +25,18 @@ from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
-from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter, PutColumns
-from aurora_mysql.sql.statements.dml.bulk.values_expressions import ValuesEvaluator, uses_only_literals
 from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
+from aurora_mysql.sql.statements.dml.values_expressions import ValuesEvaluator, uses_only_literals
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
+from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
-from aurora_mysql.sql.statements.row_writer.row_inserter import BATCH_ROWS, RowInserter
+from aurora_mysql.sql.statements.row_writer.requests import MANY_ROWS
+from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, build_generated_error
 from aurora_mysql.sql.statements.select.planner import plan_select
 from aurora_mysql.sql.type_rules.result_coercion import convert_rows, find_converters
 
-#: When a batch contains a row that needs the row path, its size is divided by this factor, down to this minimum.
+#: When a batch contains a row with a warning or an error, its size is divided by this factor, down to this minimum.
 _BATCH_DIVISOR, MIN_BATCH_ROWS = 8, 100
 
 
@@ -129,22 +128,24 @@ def _compile_assignment(
     return Assignment(table.position[column.name.lower()], expression)
 
 
-#: Bytes of a query's result that are checked and inserted as one batch.
-_BATCH_BYTES = 64 << 20
-#: The batch size when `put_columns` needs all rows in one call. An Arrow string array holds twice as much.
-_MAX_BATCH_BYTES = 1 << 30
-
-#: Column types that store a number and its string form identically.
-_NUMERIC_TYPES = INTEGER_TYPES | {"decimal", "float", "double"}
+#: About this much of a VALUES list is encoded at a time.
+_BATCH_BYTES = 4 << 20
 
 
 @runtime_checkable
-class ColumnarQuery(Protocol):
-    """A query plan that can return its rows as columns."""
+class SpoolingQuery(Protocol):
+    """A query plan that can return a large result without a Python object for each value."""
 
-    async def run_columns(
-        self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
-    ) -> Result | ColumnRows: ...
+    async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool: ...
+
+
+async def read_query(query: Plan, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> WriteInput:
+    """Run a query whose rows are going to be inserted."""
+    result = await (query.run_spooled if isinstance(query, SpoolingQuery) else query.run)(ctx, tx, params)
+    if isinstance(result, RowSpool):
+        return result
+    assert isinstance(result, ResultSet)
+    return await collect_rows(tx, result.rows)
 
 
 class InsertPlan:
@@ -170,8 +171,6 @@ class InsertPlan:
         self.reads_own_table = False
         self.update: list[Assignment] | None = None
         self.extra_columns = 0
-        #: If set, receives vectorized rows instead of the transaction.
-        self.put_columns: PutColumns | None = None
         #: For each row, the generated columns that have explicit values.
         self.explicit_generated: list[list[Column]] = []
 
@@ -215,8 +214,7 @@ class InsertPlan:
         several = self.query is not None or len(self.rows) > 1 or len(params) > one_row > 0
         if self.tail_params:
             row_params, params = params[:one_row], [*params[: self.params_per_row], *params[one_row:]]
-        inserter = ColumnInserter(self.target, ctx, tx, row_params, several=several)
-        inserter.put_columns = self.put_columns
+        inserter = RowInserter(self.target, ctx, tx, row_params, several=several)
         if self.query is not None:
             async with queue_for_table(tx, self.table) if self.reads_own_table else nullcontext():
                 await self._insert_select(inserter, params)
@@ -226,77 +224,34 @@ class InsertPlan:
             await self._insert_values(inserter, params)
         return inserter.build_result()
 
-    async def run_columns(
-        self,
-        ctx: SessionContext,
-        tx: Transaction,
-        texts: Sequence[Any],
-        numbers: Sequence[bool],
-        params: Sequence[Value],
-    ) -> Ok | None:
-        """Insert literal rows given as string columns, with the same outcome as the full statement.
+    def takes_literals(self, rows: TextRows) -> bool:
+        """Return whether `rows`, from whose first the plan was made, have just a literal for each target."""
+        is_plain = self.query is None and not rows.has_expressions and not any(self.explicit_generated)
+        return is_plain and rows.width == len(self.targets)
 
-        `numbers` flags the columns with non-string literals; `params` belong to the statement with only its first row.
-        Return None, having inserted nothing, if the caller must run the full statement.
-        """
-        if self.query is not None or self.extra_columns or len(texts) != len(self.targets):
-            return None
-        if any(self.explicit_generated):
-            return None
-        if any(
-            is_number and c.type.name not in _NUMERIC_TYPES for is_number, c in zip(numbers, self.targets, strict=True)
-        ):
-            return None
+    async def run_literals(self, ctx: SessionContext, tx: Transaction, rows: TextRows, params: Sequence[Value]) -> Ok:
+        """Insert rows that the plan :meth:`takes_literals` of. `params` are those of the statement with one row."""
         await tx.use_table(self.table)
         ctx.id_from_function = 0
-        inserter = ColumnInserter(self.target, ctx, tx, params, several=True)
-        inserter.expect_rows(len(texts[0]))
-        if not await inserter.try_insert_columns(texts):
-            inserter.release_ids()
-            return None
+        inserter = RowInserter(self.target, ctx, tx, params, several=len(rows) > 1)
+        inserter.compile_for_literals()
+        inserter.expect_rows(len(rows))
+        step = min(len(rows) * _BATCH_BYTES // rows.size_bytes + 1, BATCH_ROWS)
+        for start in range(0, len(rows), step):
+            await inserter.insert_rows(LiteralRows(rows, range(len(rows))[start : start + step]))
         return inserter.build_result()
 
-    async def _insert_select(self, inserter: ColumnInserter, params: Sequence[Value]) -> None:
+    async def _insert_select(self, inserter: RowInserter, params: Sequence[Value]) -> None:
         """Insert the query's rows. All are read before the first is written."""
         assert self.query is not None
-        query = self.query
-        adapt = find_converters(query.columns or (), self.targets)
-        if isinstance(query, ColumnarQuery) and inserter.can_vectorize and not self.extra_columns and not adapt:
-            result: Any = await query.run_columns(inserter.ctx, inserter.tx, params)
-        else:
-            result = await query.run(inserter.ctx, inserter.tx, params)
-        if isinstance(result, ColumnRows):
-            await self._insert_columnar_result(inserter, result)
-            return
-        assert isinstance(result, ResultSet)
-        if isinstance(result.rows, Sequence):
-            rows = result.rows
-        else:
-            rows = await collect_rows(inserter.tx, result.rows)
-        for start in range(0, len(rows), BATCH_ROWS):
-            await inserter.insert_rows(convert_rows(rows[start : start + BATCH_ROWS], adapt))
+        adapt = find_converters(self.query.columns or (), self.targets)
+        rows = await read_query(self.query, inserter.ctx, inserter.tx, params)
+        if len(rows) >= MANY_ROWS:
+            inserter.compile_for_literals()
+        async for batch in read_batches(rows):
+            await inserter.insert_rows(convert_rows(batch, adapt))
 
-    async def _insert_columnar_result(self, inserter: ColumnInserter, selected: ColumnRows) -> None:
-        """Insert a columnar query result: vectorized until a batch is declined, then row by row."""
-        size_bytes = max(1, selected.table.nbytes)
-        batch_bytes = _BATCH_BYTES if self.put_columns is None else _MAX_BATCH_BYTES
-        step = max(BATCH_ROWS, len(selected) * batch_bytes // size_bytes)
-        for start in range(0, len(selected), step):
-            batch = selected[start : start + step]
-            assert isinstance(batch, ColumnRows)
-            if await inserter.try_insert_columns(
-                [batch.column(position) for position in range(batch.table.num_columns)]
-            ):
-                continue
-            for row in range(start, len(selected), step):
-                rest = selected[row : row + step]
-                assert isinstance(rest, ColumnRows)
-                rows = await convert_to_rows(inserter.tx, rest)
-                for first in range(0, len(rows), BATCH_ROWS):
-                    await inserter.insert_rows(rows[first : first + BATCH_ROWS])
-            return
-
-    async def _insert_values(self, inserter: ColumnInserter, params: Sequence[Value]) -> None:
+    async def _insert_values(self, inserter: RowInserter, params: Sequence[Value]) -> None:
         step = self.params_per_row
         # The fingerprint omits the row count, so derive it from the number of literals.
         count = len(params) // step if step else 1
@@ -321,7 +276,7 @@ class InsertPlan:
                 continue
             if columns is None:
                 await self._insert_values_by_row(inserter, params, rows)
-            elif not await inserter.try_insert_columns(columns):
+            else:
                 for start in range(0, len(rows), BATCH_ROWS):
                     batch = [values[start : start + BATCH_ROWS] for values in columns]
                     await inserter.insert_rows(list(zip(*batch, strict=True)))

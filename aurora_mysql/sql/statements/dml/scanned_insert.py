@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
@@ -12,8 +11,6 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Result, ResultColumn, Value
-from aurora_mysql.sql.statements.dml.bulk import insert as bulk_insert
-from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 
 #: About this much of the rows becomes Python values between checks of the time slice.
@@ -36,10 +33,8 @@ class ScannedInsert:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
         plan, rows = self._plan, self._rows
-        if isinstance(plan, InsertPlan) and len(rows) >= min(bulk_insert.BULK_ROW_THRESHOLDS):
-            columns = await asyncio.to_thread(try_build_columns, rows, [False] * rows.width)
-            if columns is not None and (result := await plan.run_columns(ctx, tx, *columns, params)) is not None:
-                return result
+        if isinstance(plan, InsertPlan) and plan.takes_literals(rows):
+            return await plan.run_literals(ctx, tx, rows, params)
         literals, time_slice = list(params), TimeSlice(ctx)
         step = max(1, len(rows) * _STEP_BYTES // rows.size_bytes)
         for start in range(1, len(rows), step):

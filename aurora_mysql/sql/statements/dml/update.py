@@ -6,19 +6,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
-import duckdb
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.core._native import summarize_update
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import clear_in_slices
-from aurora_mysql.engine.transaction.bulk_rows import can_bulk_change
 from aurora_mysql.engine.transaction.locking import has_whole_table
-from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, list_rows
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column
@@ -35,10 +32,6 @@ from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
-from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
-from aurora_mysql.sql.run.system_table_scan import load_system_tables
-from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
-from aurora_mysql.sql.statements.dml.bulk.update import BulkUpdate, ColumnAssignment
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
@@ -46,7 +39,7 @@ from aurora_mysql.sql.statements.dml.write_tables import filter_stored_relations
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
 from aurora_mysql.sql.statements.row_writer.locked_rows import find_and_lock_rows
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, Computation, WritePlan
-from aurora_mysql.sql.statements.row_writer.requests import RowWriter
+from aurora_mysql.sql.statements.row_writer.requests import MANY_ROWS, RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 from aurora_mysql.sql.statements.select.side_effects import Effects
 
@@ -94,8 +87,6 @@ class UpdatePlan:
         self.by_alias, self.targets = targets, list(targets.values())
         self.columns: list[ResultColumn] | None = None
         self.cacheable, self.ignore = query.cacheable and stateful is None, self.targets[0].ignore
-        #: The vectorized path for large results.
-        self.bulk_update: BulkUpdate | None = None
         #: The syntax tree, kept if a large update may be replanned so that DuckDB computes the new values.
         self.statement: exp.Expression | None = None
 
@@ -107,17 +98,16 @@ class UpdatePlan:
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
         writers = [RowWriter(target, ctx, tx, params, is_lenient=not ctx.settings.strict) for target in self.targets]
-        first = self.targets[0].writer
-        as_columns = self.bulk_update is not None and not first.checks and can_bulk_change(tx, first.table)
-        ctx.id_from_function = 0
-        rows = await find_and_lock_rows(
-            self.query, self._services, ctx, tx, params, as_columns=as_columns, mode=self._mode
-        )
-        if isinstance(rows, ColumnRows):
-            if (counts := await self._try_bulk_update(rows, ctx, tx, params)) is not None:
-                return _build_result(ctx, *counts)
-            rows = list(await self.query.in_key_order(await convert_to_rows(tx, rows)))
+        ctx.id_from_function, warning_count = 0, len(ctx.warnings)
+        rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, mode=self._mode)
+        if len(rows) >= MANY_ROWS:
+            if len(rows) >= BATCH_ROWS and (plan := self._try_plan_in_query(ctx, tx, params)) is not None:
+                del rows, ctx.warnings[warning_count:]
+                return await plan.run(ctx, tx, params)
+            for writer in writers:
+                writer.compile_for_literals()
         if self._stateful is not None and self._stateful.has_conditions:
+            rows = await list_rows(rows)
             row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
             candidates, rows = rows, []
             for row in candidates:
@@ -128,41 +118,21 @@ class UpdatePlan:
                 else:
                     await writers[0].run("update", [row])  # the next test sees this row's effects
         for writer in writers:
-            await writer.run("update", rows)
-        await clear_in_slices(rows)
+            await writer.run_all("update", rows)
+        if isinstance(rows, list):
+            await clear_in_slices(rows)
         all_counts = [writer.counts for writer in writers]
         return _build_result(ctx, sum([one.matched for one in all_counts]), sum([one.affected for one in all_counts]))
 
-    async def _try_bulk_update(
-        self, matched: ColumnRows, ctx: SessionContext, tx: Transaction, params: Sequence[Value]
-    ) -> tuple[int, int] | None:
-        """Run the vectorized update. Return (matched, changed), or None if nothing was done."""
-        update = self.bulk_update
-        assert update is not None
-        checker = BulkConstraintChecker(ctx, tx)
-        # Under a table lock it is safe to query again and let DuckDB compute the new values.
-        if update.uses_python and self.statement is not None and has_whole_table(tx, update.table):
-            try:
-                plan_ctx = make_runtime_context(self._services, ctx, params)
-                plan = plan_update(substitute_literals(self.statement, params), plan_ctx, in_query=True)
-            except MySQLError:
-                plan = None  # compute the values in Python instead
-            if isinstance(plan, UpdatePlan) and plan.bulk_update is not None:
-                query, services = plan.query, self._services
-                relations = await load_system_tables(query.relations, ctx, services)
-                values = StoredCallRunner(query, ctx, tx, services).bind(params)
-                try:
-                    requeried = await query_columns(
-                        tx, query.sql, values, tables=query.tables, latest=True, relations=relations
-                    )
-                except duckdb.Error:
-                    requeried = matched  # evaluation in Python reports the proper error
-                if isinstance(requeried, ColumnRows) and requeried is not matched:
-                    altered = await plan.bulk_update.run(requeried, checker, ctx, tx, params)
-                    if altered is not None:
-                        return len(requeried), altered
-        altered = None if checker.declined else await update.run(matched, checker, ctx, tx, params)
-        return None if altered is None else (len(matched), altered)
+    def _try_plan_in_query(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Plan | None:
+        """Return a plan in which DuckDB computes the values that need Python. A table lock makes that safe."""
+        if self.statement is None or not has_whole_table(tx, self.targets[0].writer.table):
+            return None
+        plan_ctx = make_runtime_context(self._services, ctx, params)
+        try:
+            return plan_update(substitute_literals(self.statement, params), plan_ctx, in_query=True)
+        except MySQLError:
+            return None  # only Python has these functions
 
 
 def _keeps_keys(target: _Target) -> bool:
@@ -194,21 +164,6 @@ def _describe_assignment(one: _Assignment, stateful: StatefulWrite | None) -> As
     return Assignment(one.position, source, one.sets_insert_id)
 
 
-def _plan_bulk_update(target: _Target, *, ordered: bool, joined: bool) -> BulkUpdate | None:
-    """Return the vectorized path for a single-table update, or None if rows need per-row work."""
-    assigned, writer = target.assignments, target.writer
-    is_simple = not any(a.default or a.sets_insert_id for a in assigned)
-    if not is_simple or writer.triggers or writer.generated or writer.table.temporary:
-        return None
-    assignments = [
-        ColumnAssignment(a.position, extra=a.extra)
-        if a.expression is None
-        else ColumnAssignment(a.position, a.expression.fast, a.expression.reads)
-        for a in assigned
-    ]
-    return BulkUpdate(target.writer, assignments, ordered=ordered, joined=joined)
-
-
 def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = False) -> Plan:
     """Plan an UPDATE. With `in_query`, the query that finds the rows also computes all their new values.
 
@@ -232,7 +187,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     single = not joins and source.args.get("partition") is None
     targets: dict[str, _Target] = {}
     earlier = plan_ctx.track_temporary(EarlierAssignments(ast, tables, effects, plan_ctx))
-    #: With `in_query`, some value reads a column that an earlier SET item assigned.
+    #: Some value reads a column that an earlier SET item assigned.
     reads_assigned = False
     for item in earlier.items:
         if item.this.text("table").lower() in derived:
@@ -245,7 +200,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
             if partition is not None:
                 targets[alias].writer.add_partition_check(partition_condition(table, partition), plan_ctx)
         target = targets[alias]
-        reads_assigned = reads_assigned or (in_query and earlier.is_read_by(alias, item.expression))
+        reads_assigned = reads_assigned or (single and earlier.is_read_by(alias, item.expression))
         assignment = _Assignment(table.position[column.name.lower()])
         value, assignment.sets_insert_id = unwrap_last_insert_id(item.expression)
         if is_default(value):
@@ -299,10 +254,10 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
             has_repeated_rows=bool(joins),
         )
     plan = UpdatePlan(plan_ctx, query, writes, stateful, mode)
-    if len(targets) == 1 and not (view_checks or ignore or state is not None or reads_assigned):
-        (target,) = targets.values()
-        plan.bulk_update = _plan_bulk_update(target, ordered=query.ordered, joined=bool(joins))
-        if single and not in_query and any(one.expression for one in target.assignments):
+    if single and not (in_query or view_checks or ignore or state is not None or reads_assigned or query.stored_calls):
+        (write,) = writes.values()
+        is_plain = not (write.writer.triggers or write.writer.generated)
+        if is_plain and any(expression.needs_python for expression in write.list_expressions()):
             plan.statement = ast
     return plan
 

@@ -118,16 +118,6 @@ class RowExpression:
         names, positions = {column.name.lower() for column in columns}, self._table.position
         return tuple(positions[name] for name in names if name in positions)
 
-    @property
-    def is_column(self) -> bool:
-        """True if the expression is a bare column reference."""
-        return isinstance(self.node, exp.Column) and not is_bare_call(self.node)
-
-    @property
-    def constant(self) -> RowFunction | None:
-        """:attr:`fast` if it reads no column and does not involve LAST_INSERT_ID, such as NOW() or 2 + 3; else None."""
-        return None if self.sets_insert_id or self._reads_insert_id or self.reads else self.fast
-
     @cached_property
     def literals(self) -> frozenset[int]:
         """The parameter indexes of the expression's literals."""

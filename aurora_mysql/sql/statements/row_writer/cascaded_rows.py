@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import Literal
 
-from aurora_mysql.catalog.model import Column, ForeignKey, Index, Table
-from aurora_mysql.catalog.values.converters import Converter, converter, render_key
+from aurora_mysql.catalog.model import ForeignKey, Index, Table
+from aurora_mysql.catalog.values.converters import converter, render_key
 from aurora_mysql.catalog.values.zero_date import ANY_DATE
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 Rule = Literal["type", "null", "unique", "check"]
@@ -26,17 +25,6 @@ class CascadeViolation(MySQLError):
     name: str
 
 
-def is_checked(child: Table, fk: ForeignKey) -> bool:
-    """Return True if an enforced CHECK constraint of `child` reads a column of `fk`."""
-    columns = {name.lower() for name in fk.columns}
-    return any(check.enforced and columns & referenced_columns(check.expression) for check in child.checks)
-
-
-def make_child_converter(column: Column) -> Converter:
-    """Return the converter from a parent's stored value to the child's `column`, whatever the session's settings."""
-    return converter(column, strict=True, dates=ANY_DATE)
-
-
 def store_values(parent: Table, child: Table, fk: ForeignKey, row: Row, error: MySQLError) -> Row:
     """Return `row`, which has a parent's values, as `child` stores it. Raises a violation like `error` if it can't."""
     stored = list(row)
@@ -48,7 +36,7 @@ def store_values(parent: Table, child: Table, fk: ForeignKey, row: Row, error: M
         if value is None or column.type == parent.columns[parent.position[referenced.lower()]].type:
             continue
         try:
-            stored[at] = make_child_converter(column)(value, 1, lambda *_: None)
+            stored[at] = converter(column, strict=True, dates=ANY_DATE)(value, 1, lambda *_: None)
         except MySQLError:
             raise _build_violation(error, child, row, "type", column.name) from None
         # A shortened or rounded value would no longer reference the parent.

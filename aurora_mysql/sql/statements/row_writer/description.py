@@ -237,6 +237,8 @@ def _describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
     elif name == "enum":
         # A member may have bytes that are not UTF-8.
         storage = {"Enum": [one for one in declared.values if one.encode(errors="replace").decode() == one]}
+    elif name == "time":
+        storage = {"Time": scale}
     elif name == "bit":
         storage = {"Bit": length}
     elif is_multi_valued(declared):

@@ -1,16 +1,11 @@
-"""Lists and reports foreign keys for the row writer, and checks those of vectorized writes."""
+"""Lists and reports foreign keys for the row writer."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable, Sequence
 
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
-from aurora_mysql.engine.rows.bulk_checks import foreign_key_values
-from aurora_mysql.engine.transaction.bulk_rows import try_lock_parents
-from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.context.postponed_key import PostponedKey
@@ -100,29 +95,3 @@ def _build_error(errno: int, child: Table, fk: ForeignKey, values: tuple[Value, 
     error = ForeignKeyError(errno, plain.sqlstate, plain.message)
     error.child, error.key, error.values = child, fk, values
     return error
-
-
-async def columns_have_parents(
-    ctx: SessionContext,
-    tx: Transaction,
-    table: Table,
-    rows: ColumnRows,
-    *,
-    cascading: ForeignKey | None = None,
-) -> bool:
-    """Return True, with shared locks taken, if all parents of `rows` exist. The key `cascading` is skipped.
-
-    Also return False if a parent is locked elsewhere or may be among `rows`; the row writer then decides.
-    """
-    if not checks_parents(ctx):
-        return True
-    for fk in table.foreign_keys:
-        if fk is cascading:
-            continue
-        parent = tx.engine.catalog_of(ctx).table(fk.ref_database, fk.ref_table)
-        if parent is None or parent.id == table.id:
-            return False
-        values = await asyncio.to_thread(foreign_key_values, table, fk.columns, rows)
-        if values.num_rows and not await try_lock_parents(tx, parent, fk.ref_columns, values):
-            return False
-    return True

@@ -9,25 +9,25 @@ from typing import Any
 import duckdb
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core._native import Rows
 from aurora_mysql.core.types import LockMode
-from aurora_mysql.engine.columnstore.snapshot import QueryResult
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.bulk_rows import wait_until_applied
+from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS, escalate_locks
 from aurora_mysql.engine.transaction.locking import (
     get_for_update,
     get_last_lsn,
-    has_exclusive_locks,
     has_whole_table,
+    has_write_locks,
     lock_keys,
     try_lock_whole_table,
+    wait_until_applied,
 )
-from aurora_mysql.engine.transaction.queries import convert_to_rows, query_columns, query_stream
+from aurora_mysql.engine.transaction.queries import query_for_write, query_stream
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import ESCALATION_LOCKS
-from aurora_mysql.engine.transaction.write_input import collect_rows
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
+from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -41,8 +41,6 @@ from aurora_mysql.sql.run.system_table_scan import load_system_tables
 _MAX_ATTEMPTS = 50
 #: Above this many rows, lock them all before checking whether they changed.
 _BATCH_LOCK_THRESHOLD = 50
-#: From this many rows, return the result as columns.
-COLUMNAR_THRESHOLD = 5_000
 #: The keys of a large result are built and locked in parts of this size, because that blocks the event loop.
 _KEYS_PER_STEP = 2_000
 
@@ -54,53 +52,43 @@ async def find_and_lock_rows(
     tx: Transaction,
     params: Sequence[Value],
     *,
-    as_columns: bool = False,
     mode: LockMode = "X",
-) -> list[Row] | ColumnRows:
+) -> WriteInput:
     """Return the rows of `query`, with every target row locked and unchanged since it was read.
 
-    `as_columns` allows a columnar result for a large single-target query. As in InnoDB, the condition is re-evaluated
-    if another transaction changes a row while this one waits for its lock, so it holds for every row written.
+    As in InnoDB, the condition is re-evaluated if another transaction changes a row while this one waits for its lock,
+    so it holds for every row written.
     """
     if query.locks is not None and (found := await read_with_locks(query.locks, services, ctx, tx, params)) is not None:
         return found.rows
     await run_session_calls(query, services, ctx, tx, params)
     calls = StoredCallRunner(query, ctx, tx, services)
-    for _ in range(_MAX_ATTEMPTS):
+    for attempt in range(_MAX_ATTEMPTS):
         seen_lsns = [get_last_lsn(tx, target.table) for target in query.targets]
         try:
             relations = await load_system_tables(query.relations, ctx, services)
-            columnar = as_columns and not query.stored_calls and await _is_large_table(query.targets[0].table, tx)
-            read = query_columns if columnar else _query_rows
-            find = partial(read, tx, query.sql, tables=query.tables, latest=True, relations=relations)
-            result: QueryResult | ColumnRows = await calls.run_until_resolved(params, find)
+            read = query_for_write if await _is_large_table(query.targets[0].table, tx) else _query_rows
+            find = partial(
+                read, tx, query.sql, tables=query.tables, latest=True, relations=relations, order=query.sort_positions
+            )
+            rows = await calls.run_until_resolved(params, find)
         except duckdb.InterruptException:
             raise mysql_error(1317) from None
         except duckdb.Error as error:
             raise map_duckdb_error(error) from None
-        if isinstance(result, ColumnRows) and len(result) >= COLUMNAR_THRESHOLD:
-            were_locked = await lock_columns(query.targets[0].table, result, tx)
-            if were_locked or seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
-                return result
-            continue
-        rows: Sequence[Row] = await convert_to_rows(tx, result) if isinstance(result, ColumnRows) else result.rows
-        stable = True
-        rows = await query.in_key_order(rows)
+        if isinstance(rows, list):
+            rows = list(await query.in_key_order(rows))
         # A table lock makes row locks unnecessary.
-        row_locked = [target for target in query.targets if not has_whole_table(tx, target.table)]
-        if row_locked and len(rows) > _BATCH_LOCK_THRESHOLD:
-            for target in row_locked:
-                await _lock_all(target.table, rows, target.start, tx, mode)
-            if seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
-                return list(rows)  # no transaction has written to the tables
-        time_slice = TimeSlice(ctx)
-        for row in rows if row_locked else ():
-            if time_slice.is_over():
-                await time_slice.yield_now()
-            for target in row_locked:
-                stable = await _lock_and_verify(target.table, row[target.start :], tx, mode) and stable
-        if stable:
-            return list(rows)
+        unlocked = [target for target in query.targets if not has_whole_table(tx, target.table)]
+        if len(rows) > _BATCH_LOCK_THRESHOLD:
+            were_locked = all([await _lock_all(target, rows, tx, mode) for target in unlocked])
+            if were_locked or seen_lsns == [get_last_lsn(tx, target.table) for target in query.targets]:
+                return rows
+            # For many rows, a second query costs less than a lookup of each.
+            if (len(rows) >= BATCH_ROWS and not attempt) or any(has_whole_table(tx, one.table) for one in unlocked):
+                continue
+        if not unlocked or await _verify_all(unlocked, rows, tx, mode):
+            return rows
     raise mysql_error(1205)
 
 
@@ -112,50 +100,56 @@ async def _query_rows(
     tables: Sequence[Table],
     latest: bool,
     relations: Mapping[str, Any] | None,
-) -> QueryResult:
-    """Return a query's rows within the limit on uncommitted rows, since a join can find more than its tables have."""
+    order: Sequence[int],
+) -> WriteInput:
+    """Return the rows of a small table without the setup cost of Arrow. A join can still find very many."""
     stream = await query_stream(tx, sql, params, tables=tables, latest=latest, relations=relations)
-    return QueryResult(stream.names, stream.types, await collect_rows(tx, stream))
+    return await collect_rows(tx, stream, order)
 
 
 async def _is_large_table(table: Table, tx: Transaction) -> bool:
-    """Return True if the table is large enough for a columnar result."""
-    await wait_until_applied(tx, table)  # the size estimate counts only applied rows, and the query waits anyway
-    return await tx.engine.table_sizes.rows(table) >= COLUMNAR_THRESHOLD
-
-
-async def lock_columns(table: Table, rows: ColumnRows, tx: Transaction) -> bool:
-    """Lock `rows`. Return True if the transaction already had all their locks."""
-    if has_whole_table(tx, table):
-        return True
-    if (tx.autocommit or len(rows) > ESCALATION_LOCKS) and try_lock_whole_table(tx, table):
+    if table.temporary:
         return False
-    were_locked, time_slice = True, TimeSlice(tx.ctx)
-    columns = [rows.column(position) for position in table.key_positions]
-    for start in range(0, len(rows), _KEYS_PER_STEP):
-        keys = _list_keys([column.slice(start, _KEYS_PER_STEP).to_pylist() for column in columns])
-        were_locked = were_locked and has_exclusive_locks(tx, table, keys)
-        if not were_locked:
-            await lock_keys(tx, table, keys)
-        if time_slice.is_over():
-            await time_slice.yield_now()
+    await wait_until_applied(tx, table)  # the size estimate counts only applied rows, and the query waits anyway
+    return await tx.engine.table_sizes.rows(table) + len(tx.own_rows(table)) >= BATCH_ROWS
+
+
+async def _lock_all(target: Target, rows: WriteInput, tx: Transaction, mode: LockMode) -> bool:
+    """Lock the target's rows. Return True if no other transaction could change them even before."""
+    table, time_slice, were_locked = target.table, TimeSlice(tx.ctx), True
+    is_large = len(rows) >= (BATCH_ROWS if tx.autocommit else ESCALATION_LOCKS)
+    if table.temporary or (is_large and try_lock_whole_table(tx, table)):
+        return table.temporary
+    async for batch in read_batches(rows):
+        for start in range(0, len(batch), _KEYS_PER_STEP):
+            keys = _list_keys(target, batch[start : start + _KEYS_PER_STEP])
+            were_locked = were_locked and has_write_locks(tx, table, keys)
+            await lock_keys(tx, table, keys, mode=mode)
+            if time_slice.is_over():
+                await time_slice.yield_now()
+        await escalate_locks(tx, table)
+        if has_whole_table(tx, table):
+            return False
     return were_locked
 
 
-async def _lock_all(table: Table, rows: Sequence[Row], offset: int, tx: Transaction, mode: LockMode) -> None:
-    """Lock the table's rows, whose columns begin at `offset` in `rows`."""
-    time_slice = TimeSlice(tx.ctx)
-    for start in range(0, len(rows), _KEYS_PER_STEP):
-        part = rows[start : start + _KEYS_PER_STEP]
-        keys = _list_keys([[row[offset + position] for row in part] for position in table.key_positions])
-        await lock_keys(tx, table, keys, mode=mode)
-        if time_slice.is_over():
-            await time_slice.yield_now()
-
-
-def _list_keys(columns: Sequence[Sequence[Value]]) -> list[KeyValues]:
-    """Return the distinct keys in `columns`, without the NULLs of an outer join's unmatched rows."""
+def _list_keys(target: Target, rows: Sequence[Row]) -> list[KeyValues]:
+    """Return the target's distinct keys, without the NULLs of an outer join's unmatched rows."""
+    positions = [target.start + position for position in target.table.key_positions]
+    columns = [rows.column(at) if isinstance(rows, Rows) else [row[at] for row in rows] for at in positions]
     return [key for key in dict.fromkeys(zip(*columns, strict=True)) if None not in key]
+
+
+async def _verify_all(targets: Sequence[Target], rows: WriteInput, tx: Transaction, mode: LockMode) -> bool:
+    """Lock the rows, and return True if all are unchanged since they were read."""
+    is_stable, time_slice = True, TimeSlice(tx.ctx)
+    async for batch in read_batches(rows):
+        for row in batch:
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            for target in targets:
+                is_stable = await _lock_and_verify(target.table, row[target.start :], tx, mode) and is_stable
+    return is_stable
 
 
 async def _lock_and_verify(table: Table, image: Row, tx: Transaction, mode: LockMode) -> bool:

@@ -10,16 +10,17 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
-from aurora_mysql.engine.rows.own_rows import check_size_limit
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.locking import check_writer, expand_other_writers, wait_for_lock
+from aurora_mysql.engine.transaction.large_writes import escalate_locks, require_in_row_store, spill_rows
+from aurora_mysql.engine.transaction.locking import check_writer, wait_for_lock
 from aurora_mysql.engine.transaction.read_view import sees_newest
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
+from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import Run
-from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.result import Value
@@ -28,6 +29,7 @@ from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpres
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
 from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
+from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, is_ignorable
 
@@ -37,13 +39,23 @@ DEFAULT: Any = object()
 #: `core/native/src/write/operation.rs` describes them.
 Operation = Literal[
     "insert", "insert_values", "update", "delete", "build", "add", "replace", "overwrite", "remove", "cascade",
-    "require_parents", "claim", "generate_ids", "skip_past",
+    "require_parents", "claim",
 ]  # fmt: skip
 Rows = Sequence[Row]
+Inputs = Sequence[Sequence[Value]] | LiteralRows
+#: From this many input rows on, a statement waits for the row store instead of looking rows up in DuckDB.
+MANY_ROWS = 500
 
 #: The number of input values that one operation takes, because encoding them blocks the event loop.
 _VALUES_PER_OPERATION = 10_000
 _EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
+
+
+def _split(inputs: Inputs) -> Sequence[Inputs]:
+    if isinstance(inputs, _native.Rows | LiteralRows) or len(inputs) == 1:
+        return (inputs,)
+    count = max(_VALUES_PER_OPERATION // (len(inputs[0]) + 1), 1) if inputs else 1
+    return [inputs[start : start + count] for start in range(0, len(inputs), count)]
 
 
 class RowWriter:
@@ -66,35 +78,60 @@ class RowWriter:
         check_not_busy(plan.writer.table, ctx)
         self.plan, self.writer, self.ctx, self.tx, self.params = plan, plan.writer, ctx, tx, params
         self._is_lenient, self._time_slice = is_lenient or plan.ignore, TimeSlice(ctx)
-        self._inputs: Sequence[Sequence[Value]] = ()
+        self._inputs: Inputs = ()
+        self._input_count = 0
+        #: The ids of the tables that the row store can't hold.
+        self._unstored: set[int] = set()
         #: For some unique indexes, locked values that no committed row has.
         self._free_values: dict[str, set[Key]] = {}
         self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
-        options = WriterOptions(
+        self._options = WriterOptions(
             ctx.found_rows_flag,
             foreign_keys.checks_parents(ctx),
             (statement_time(ctx) - _EPOCH) // _MICROSECOND,
             None if ctx.has_plain_ids else self._id_step,
             get_max_string_bytes(ctx),
         )
-        native_plan = plan.get_native(describe_table(plan.writer, ctx), ctx)
-        self.native = _native.RowWriter(native_plan, tx.handle, params if plan.assignments else (), DEFAULT, options)
+        self.native = self._create_native(plan.get_native(describe_table(plan.writer, ctx), ctx))
+
+    def _create_native(self, plan: _native.WritePlan) -> _native.RowWriter:
+        literals, table = self.params if self.plan.assignments else (), self.writer.table
+        native = _native.RowWriter(plan, self.tx.handle, literals, DEFAULT, self._options)
+        if table.temporary and not self.ctx.temporary.require_rows(table).rows:
+            native.expect_empty_table()
+        return native
+
+    def compile_for_literals(self) -> None:
+        """Let the core compute the assignments whose programs depend on `params`. This must precede all other calls."""
+        if self.plan.assignments:
+            description = describe_table(self.writer, self.ctx)
+            self.native = self._create_native(self.plan.build_native(description, self.ctx, self.params))
 
     @property
     def counts(self) -> WriteCounts:
         return WriteCounts(*self.native.get_counts())
 
-    async def run(self, operation: Operation, inputs: Sequence[Sequence[Value]]) -> list[Row]:
+    async def run_all(self, operation: Operation, rows: WriteInput) -> None:
+        """Call :meth:`run` for the result of a query."""
+        if isinstance(rows, list):
+            await self.run(operation, rows)
+            return
+        async for batch in read_batches(rows):
+            await self.run(operation, batch)
+
+    async def run(self, operation: Operation, inputs: Inputs) -> list[Row]:
         """Carry out an operation for each input row, and return the rows that it produces.
 
         Raises:
             MySQLError: a violated constraint, a lock wait's error, or an error of a value or a trigger.
         """
         results: list[Row] = []
-        count = max(_VALUES_PER_OPERATION // (len(inputs[0]) + 1), 1) if inputs else 1
-        for start in range(0, len(inputs), count):
-            self._inputs = inputs[start : start + count]
-            step = self.native.start(operation, self._inputs)
+        self._input_count += len(inputs)
+        for part in _split(inputs):
+            if self._input_count >= MANY_ROWS:
+                await escalate_locks(self.tx, *self.writer.related.values())
+            self._inputs = part
+            step = self.native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
             while True:
                 if self._time_slice.is_over():
                     await self._time_slice.yield_now()
@@ -122,7 +159,7 @@ class RowWriter:
         if mode is not None:
             check_writer(self.tx, table, mode)
         await self.tx.use_table(table)
-        await self.tx.own_rows(table).expand_in_slices()
+        self.tx.own_rows(table)  # COMMIT needs the keys of a table that is not in the catalog.
 
     async def _on_describe(self, writer: TableWriter) -> _native.TableDescription:
         return describe_table(writer, self.ctx).copy_native()
@@ -132,12 +169,14 @@ class RowWriter:
 
     async def _on_pause(self, _: TableWriter) -> None:
         await self._time_slice.yield_now()
+        await escalate_locks(self.tx, *self.writer.related.values())
 
-    async def _on_check_size(self, _: TableWriter) -> None:
-        check_size_limit(self.tx.handle)
+    async def _on_spill(self, _: TableWriter) -> None:
+        await spill_rows(self.tx)
 
-    async def _on_expand_others(self, writer: TableWriter, table_id: int) -> None:
-        await expand_other_writers(self.tx, writer.related[table_id])
+    async def _require_in_row_store(self, table: Table) -> None:
+        if table.id not in self._unstored and not await require_in_row_store(self.tx, table):
+            self._unstored.add(table.id)
 
     async def _on_fire(self, writer: TableWriter, timing: int, event: int, old: Row, new: Row) -> Rows:
         kind = ("BEFORE", "AFTER")[timing], ("INSERT", "UPDATE", "DELETE")[event]
@@ -148,30 +187,33 @@ class RowWriter:
     async def _on_normalize(self, writer: TableWriter, call: int, values: Row) -> Rows:
         return [describe_table(writer, self.ctx).normalizers[call](values)]
 
-    async def _on_find(self, writer: TableWriter, call: int, values: Row) -> Rows:
+    async def _on_find(self, writer: TableWriter, call: int, table_id: int, values: Row) -> Rows:
+        if self._input_count >= MANY_ROWS:
+            await self._require_in_row_store(writer.related[table_id])
         search = describe_table(writer, self.ctx).searches[call]
         if not isinstance(search, Index):
             return await search(self.tx, values)
         return await self._find_unique(writer.table, search, writer.normalize(search, values))
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
-        return await self._find_unique(table := writer.related[table_id], table.key_index, key)
+        table = writer.related[table_id]
+        if self._input_count >= MANY_ROWS:
+            await self._require_in_row_store(table)
+        return await self._find_unique(table, table.key_index, key)
 
     async def _find_unique(self, table: Table, index: Index | None, value: Key) -> Rows:
         is_free = index is not None and table is self.writer.table and value in self._free_values.get(index.name, ())
         row = await find_unique(self.tx, table, index, value, is_only_own=is_free)
         return () if row is None else (row,)
 
-    async def _on_require_single_row(self, writer: TableWriter, key: Key) -> None:
-        await find_duplicated_keys(self.tx, writer.table)
+    async def _on_require_single_row(self, writer: TableWriter, key: Key) -> Rows:
+        has_duplicates = await find_duplicated_keys(self.tx, writer.table)
         self.tx.refuse_duplicated(writer.table, key)
+        return [(int(has_duplicates),)]
 
-    async def _on_has_stale_view(self, _: TableWriter) -> Rows:
-        return [(int(self.has_stale_view()),)]
-
-    def has_stale_view(self) -> bool:
-        """Return whether the table has committed changes that the transaction's read view doesn't show."""
-        return bool(self.tx.snapshot_lsn) and not sees_newest(self.tx, [self.writer.table])
+    async def _on_has_stale_view(self, writer: TableWriter) -> Rows:
+        """Say whether the table has committed changes that the transaction's read view doesn't show."""
+        return [(int(bool(self.tx.snapshot_lsn) and not sees_newest(self.tx, [writer.table])),)]
 
     # -- values -------------------------------------------------------------------------------------------------------
 
@@ -182,6 +224,7 @@ class RowWriter:
         return [(None if value is None else convert(value, max(number, 1), self.ctx.warn),)]
 
     async def _on_store(self, writer: TableWriter, call: int, at: int, position: int, number: int, row: Row) -> Rows:
+        """Return the stored value, whether the core may reuse it for equal values, and whether notes are dropped."""
         assignment, given = self.plan.calls[call], self._inputs[at]
         if isinstance(source := assignment.source, RowExpression):
             literals = self.params if call < len(self.plan.assignments or ()) else given
@@ -193,7 +236,10 @@ class RowWriter:
             value = await source(tuple(given), row, Run(self.ctx, self.tx, self.params))
         if assignment.sets_insert_id:
             set_last_insert_id(self.ctx, value)
-        return await self._convert(writer, position, value, number)
+        warning_count, is_large = len(self.ctx.warnings), self._input_count >= MANY_ROWS
+        ((stored,),) = await self._convert(writer, position, value, number)
+        drops_notes = warning_count >= MAX_WARNINGS or not self.ctx.variables.get("sql_notes", True)
+        return [(stored, int(is_large and len(self.ctx.warnings) == warning_count), int(is_large and drops_notes))]
 
     async def _on_store_default(self, writer: TableWriter, position: int, number: int, row: Row) -> Rows:
         value = await writer.compute_default(writer.columns[position], row, self.ctx, self.tx, self.plan.ignore)

@@ -1,4 +1,4 @@
-"""Holds a table's defaults, generated columns and checks, for the row writer and for vectorized writes."""
+"""Holds a table's defaults, generated columns and checks, for the row writer."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.redo.record import Row, is_same_row
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -175,20 +174,6 @@ class TableWriter:
         has_default = column.name in self._defaults or column.name in self._default_expressions
         is_automatic = column.auto_increment or column.generated is not None or column.type.name == "enum"
         return not (has_default or is_automatic) and (column.default_dropped or not column.nullable)
-
-    def get_statement_default(self, column: Column, ctx: SessionContext) -> list[Value] | None:
-        """Return ``[value]`` if the default is constant per statement, like CURRENT_TIMESTAMP, otherwise None."""
-        if column.name in self._defaults:
-            return [self._defaults[column.name]]
-        expression = self._default_expressions.get(column.name)
-        if expression is None:
-            return [None] if column.nullable and not self.is_required(column) else None
-        if not expression.is_statement_constant or expression.constant is None:
-            return None
-        try:
-            return [expression.constant((), (), ctx)]
-        except RestartInDuckDB:
-            return None  # the row path reports the error
 
     def build_duplicate_error(self, index: Index, row: Row) -> MySQLError:
         return mysql_error(

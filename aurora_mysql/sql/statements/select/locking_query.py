@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -37,8 +37,8 @@ class LockingQuery:
     async def run_packed(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         return await self._try_run(ctx, tx, params) or await self._general.run_packed(ctx, tx, params)
 
-    async def run_columns(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | ColumnRows:
-        return await self._try_run(ctx, tx, params) or await self._general.run_columns(ctx, tx, params)
+    async def run_spooled(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> Result | RowSpool:
+        return await self._try_run(ctx, tx, params) or await self._general.run_spooled(ctx, tx, params)
 
     async def _try_run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result | None:
         general = self._general

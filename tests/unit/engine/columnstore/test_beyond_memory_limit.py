@@ -4,13 +4,14 @@ import asyncio
 import hashlib
 import shutil
 from dataclasses import replace
+from functools import partial
 
 import duckdb
 import pymysql
 import pytest
 
 from aurora_mysql.catalog.model import Column, ColumnType, Index, IndexPart, Table
-from aurora_mysql.engine.transaction import bulk_rows
+from aurora_mysql.engine.transaction import unique_values
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.record import Commit, RowsBefore, TableChange
@@ -101,18 +102,19 @@ def test_lookups_never_run_out_of_memory_for_the_index_blocks_that_they_load(lar
 
 @pytest.mark.parametrize(("failures", "errno", "rows"), [(1, None, 1000), (100, 1041, 0)])
 def test_a_bulk_check_without_memory_is_repeated_and_then_gives_1041(tmp_path, monkeypatch, failures, errno, rows):
-    has_conflict, calls = bulk_rows.has_conflict, []
+    with_cursor, calls = unique_values.with_cursor, []
 
-    def starved(*arguments):
-        calls.append(arguments)
+    def starved(work, cursor):
+        calls.append(work)
         if len(calls) <= failures:
             raise duckdb.OutOfMemoryException("Out of Memory Error: failed to pin block of size 256.0 KiB")
-        return has_conflict(*arguments)
+        return work(cursor)
 
-    monkeypatch.setattr(bulk_rows, "has_conflict", starved)
+    monkeypatch.setattr(unique_values, "with_cursor", lambda tx, work: with_cursor(tx, partial(starved, work)))
     (tmp_path / "rows").write_text("".join(f"{number}\n" for number in range(1000)))
     with run_local_server(tmp_path) as server, server.connect(local_infile=True) as session:
-        query(session, "CREATE TABLE t (id INT PRIMARY KEY)")
+        query(session, "CREATE TABLE t (name VARCHAR(9), UNIQUE (name(5)))")  # only DuckDB searches prefixes
+        server.services.engine.auto_increment.raise_above_stored(server.services.engine.catalog.tables["d", "t"], {})
         assert find_errno(session, f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE t") == errno
         assert (query(session, "SELECT COUNT(*) FROM t"), len(calls)) == ([(rows,)], 2)
 

@@ -1,4 +1,4 @@
-"""Test columnar updates and deletes in the write set, the redo, DuckDB, other transactions and undo."""
+"""Test the columnar changes of earlier releases in the redo, DuckDB, other transactions and undo."""
 
 from __future__ import annotations
 
@@ -11,21 +11,12 @@ from aurora_mysql.backup.redo_diff import RedoDiff
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rowstore import table_copy
-from aurora_mysql.engine.transaction.bulk_rows import (
-    can_bulk_change,
-    change_columns,
-    delete_columns,
-    has_only_bulk_writes,
-)
-from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.row_reads import read_row
-from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, encode_commit
 from aurora_mysql.redo.column_rows import ColumnRows, ColumnsBefore
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from tests.support.column_rows import to_columns
 from tests.support.engine_world import ITEMS, World, with_world
-from tests.support.standalone_core import WriteSet
 
 KEYS = TableKeys(ITEMS)
 LAYOUT = ArrowLayout(ITEMS)
@@ -60,34 +51,6 @@ def test_columnar_before_images_read_like_row_before_images() -> None:
     assert before[-1] == (0, 3, 2, "z") and list(before[1:]) == list(before)[1:] and len(before[:2]) == 2
 
 
-@pytest.mark.parametrize("settles", [0, 1, 2])
-def test_savepoints_work_before_and_after_conversion_to_rows(settles: int) -> None:
-    buffer = WriteSet(KEYS)
-    start = buffer.mark()
-    changes = change([1, 2], [3])
-    for number, one in enumerate(changes):
-        if settles != 1 or not number:  # columnar changes can't follow row changes
-            buffer.add_batch(one)
-        if settles == 1 and not number:
-            buffer.expand()
-            assert buffer.find((2,)) == (True, new(2))
-    if settles == 1:
-        buffer.delete(old(3))
-    middle = buffer.mark()
-    if settles == 2:
-        assert buffer.read_images() == {(1,): new(1), (2,): new(2), (3,): None}
-    buffer.put((1, "again", 0), new(1))
-    buffer.rollback_to(middle)
-    logged = buffer.list_changes()
-    assert buffer.handle.rows_written == 3
-    assert [row for one in logged for row in one.upserts] == [new(1), new(2)]
-    assert [key for one in logged for key in one.deletes] == [(3,)]
-    assert [row for one in logged if one.before for row in one.before.old_rows(one.upserts)] == [old(1), old(2)]
-    assert [row for one in logged if one.before for row in one.before.deletes] == [old(3)]
-    buffer.rollback_to(start)
-    assert not buffer.handle.has_writes and not buffer.read_images() and buffer.find_unique("code", ("code 1",)) is None
-
-
 def test_changes_stay_columnar_in_the_redo() -> None:
     commit = Commit(commit_time_us=5, changes=change([1, 2], [3, 4]))
     (payload,) = encode_commit(commit)
@@ -112,14 +75,9 @@ def test_changes_stay_columnar_in_the_redo() -> None:
 def test_changes_are_applied_isolated_and_reversible(tmp_path: Path) -> None:
     async def work(w: World) -> None:
         lsn = await w.put(ITEMS, *(old(key) for key in range(1, 9)))
-        older, tx = w.begin(), w.begin()
+        older = w.begin()
         assert await read_row(older, ITEMS, (1,)) == old(1)
-        assert can_bulk_change(tx, ITEMS)
-        await lock_table(tx, ITEMS, "X")
-        change_columns(tx, ITEMS, *changed(1, 2, 8))
-        assert not can_bulk_change(tx, ITEMS) and has_only_bulk_writes(tx, ITEMS)
-        delete_columns(tx, ITEMS, to_columns(LAYOUT, [old(3), old(4)]))
-        await tx.commit()
+        await w.engine.commit_log.commit(Commit(changes=change([1, 2, 8], [3, 4])))
         expected = [new(1), new(2), old(5), old(6), old(7), new(8)]
         assert await w.rows() == expected
         assert [await read_row(older, ITEMS, (key,)) for key in (2, 3)] == [old(2), old(3)], "its view is older"
@@ -150,10 +108,7 @@ def test_row_store_follows_columnar_changes(inline_rows: int, tmp_path: Path, mo
         await w.engine.row_store.loader.wait_until_idle()
 
         async def change(rows: ColumnRows, before: ColumnsBefore) -> None:
-            tx = w.begin()
-            await lock_table(tx, ITEMS, "X")
-            change_columns(tx, ITEMS, rows, before)
-            await tx.commit()
+            await w.engine.commit_log.commit(Commit(changes=[TableChange(1, rows, (), RowsBefore(before))]))
 
         named = to_columns(LAYOUT, [(key, f"other {key}", key) for key in (3, 4)])
         await change(named, ColumnsBefore([1], to_columns(LAYOUT, [old(3), old(4)]).table.select([1])))
@@ -162,22 +117,5 @@ def test_row_store_follows_columnar_changes(inline_rows: int, tmp_path: Path, mo
         expected = [new(1), new(2), (3, "other 3", 3), (4, "other 4", 4), *map(old, range(5, 9))]
         for index in range(len(stored.layout.indexes)):
             assert list(stored.scan(index, [((), ())], w.engine.visible_lsn, 99, sort_by_key=True)) == expected
-
-    with_world(tmp_path, work)
-
-
-def test_a_killed_statement_changes_nothing(tmp_path: Path) -> None:
-    async def work(w: World) -> None:
-        await w.put(ITEMS, old(1))
-        ctx = w.session()
-        tx = w.begin(ctx)
-        await lock_table(tx, ITEMS, "X")
-        ctx.kill_query = True
-        with pytest.raises(MySQLError, match="interrupted"):
-            change_columns(tx, ITEMS, *changed(1))
-        with pytest.raises(MySQLError, match="interrupted"):
-            delete_columns(tx, ITEMS, to_columns(LAYOUT, [old(1)]))
-        assert not tx.has_writes
-        await tx.rollback()
 
     with_world(tmp_path, work)

@@ -17,15 +17,12 @@ CODE = make_normalizer(ITEMS, ["code"])
 
 def _compare(rows: WriteSet, chance: random.Random) -> None:
     there = [row for row in rows.read_images().values() if row is not None]
-    low = chance.randrange(60)
-    high = low + chance.randrange(20)
     code = chance.choice("abcde")
     assert sorted(rows.having((1,), CODE, CODE((code,)))) == sorted(r for r in there if (r[1] or "").lower() == code)
-    assert sorted(rows.valued(0, low, high)) == sorted(r for r in there if low <= r[0] <= high)
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_lookups_match_a_scan_after_writes_and_rollbacks(seed: int) -> None:
+def test_lookups_match_a_scan_after_writes_and_rollbacks(seed: int, tmp_path) -> None:
     chance = random.Random(seed)
     rows = WriteSet(KEYS)
     rows.put((0, "a", 0))
@@ -46,6 +43,9 @@ def test_lookups_match_a_scan_after_writes_and_rollbacks(seed: int) -> None:
             at = chance.randrange(len(marks))
             rows.rollback_to(marks[at])
             del marks[at + 1 :]
+        if seed % 2 and chance.random() < 0.1:
+            rows.handle.spill(tmp_path)
+            rows.handle.merge_runs()
         if chance.random() < 0.3:
             _compare(rows, chance)
 

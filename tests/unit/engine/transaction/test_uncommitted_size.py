@@ -1,17 +1,25 @@
-"""Test the memory of uncommitted rows: replaced images are dropped, and all transactions together have a limit."""
+"""Test the memory of uncommitted rows: replaced images are dropped, and rows beyond a limit go to disk."""
 
+import os
 import random
+import resource
+from contextlib import contextmanager
+from pathlib import Path
 
 import pymysql
 import pytest
 
 from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.transaction import duckdb_calls, large_writes, write_input
+from aurora_mysql.sql.statements.row_writer import requests
+from tests.support.cluster import wait_for
 from tests.support.engine_world import ITEMS
 from tests.support.local_server import query, run_local_server
 from tests.support.standalone_core import WriteSet
 
 MIB = 1 << 20
-LIMIT_BYTES, TEXT_BYTES = 16 * MIB, 200_000
+LIMIT_BYTES, TEXT_BYTES = 4 * MIB, 200_000
 UPDATE = "UPDATE t SET v = v + 1 WHERE id = 1"
 FAILS_AT_THIRD_UPDATE = (
     "INSERT INTO t (id) VALUES (1), (1), (1) ON DUPLICATE KEY UPDATE v = v + 1, id = IF(v < 104, id, NULL)"
@@ -41,10 +49,24 @@ def measure_bytes(server):
     return server.call(lambda: sum(one.size_bytes for one in server.services.engine.transactions))
 
 
-def assert_refused(session, sql):
-    with pytest.raises(pymysql.MySQLError, match=f"{LIMIT_BYTES} bytes for 'uncommitted_rows_bytes'") as refused:
+def count_spill_files():
+    return sum("/spill-" in os.path.realpath(link) for link in Path("/proc/self/fd").iterdir())
+
+
+@contextmanager
+def limiting_file_size(size_bytes):
+    limits = resource.getrlimit(resource.RLIMIT_FSIZE)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_FSIZE, limits)
+
+
+def assert_fails(session, sql, errno):
+    with pytest.raises(pymysql.MySQLError) as failed:
         query(session, sql)
-    assert refused.value.args[0] == 3170
+    assert failed.value.args[0] == errno
 
 
 def insert_mib(session, first_id, count):
@@ -53,7 +75,7 @@ def insert_mib(session, first_id, count):
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_every_held_mark_gets_its_rows_back(seed):
+def test_every_held_mark_gets_its_rows_back(seed, tmp_path):
     rng, rows, model, marks = random.Random(seed), WriteSet(TableKeys(ITEMS)), {}, []
     for step in range(1500):
         choice, row = rng.random(), (rng.randrange(4), "x" * 60_000, step)
@@ -66,6 +88,8 @@ def test_every_held_mark_gets_its_rows_back(seed):
             rows.rollback_to(marks[-1][0])
             model = dict(marks[-1][1])
             assert rows.read_images() == model
+        elif choice < 0.26 and seed % 2:
+            rows.handle.spill(tmp_path)
         elif choice < 0.35:
             rows.delete(row)
             model[row[:1]] = None
@@ -91,7 +115,8 @@ def test_repeated_updates_keep_few_images(server, session, statements):
     assert query(session, "SELECT v, LENGTH(text) FROM t") == [(1, TEXT_BYTES)]
 
 
-def test_one_statement_keeps_few_images_of_a_row(session):
+def test_one_statement_keeps_few_images_of_a_row(session, monkeypatch):
+    monkeypatch.delattr(requests, "spill_rows")
     query(session, "CREATE TABLE u (n INT PRIMARY KEY)")
     query(session, f"CREATE TRIGGER counted AFTER INSERT ON u FOR EACH ROW {UPDATE}")
     query(session, "INSERT INTO u SELECT n FROM n WHERE n < 100")
@@ -121,13 +146,15 @@ def test_ignore_undoes_the_cascade_of_a_skipped_row(session):
         "INSERT INTO t SELECT a.n * 1000000 + b.n * 1000 + c.n + 2, 0, 'text' FROM n a, n b, n c",
         "INSERT INTO t SELECT a.n * 1000000 + b.n * 1000 + c.n + 2, 0, 'text' FROM n a, n b, n c"
         " ON DUPLICATE KEY UPDATE v = RAND() + c.n",
-        "UPDATE wide SET text = REPEAT('x', 200000)",
+        "UPDATE wide SET text = REPEAT('x', 400000)",
         "CREATE TABLE u SELECT a.n, 'text' FROM n a, n b, n c",
-        "UPDATE n a, n b, wide SET wide.text = a.n + b.n, a.n = a.n WHERE b.n < 2",
+        "UPDATE n a, n b, wide SET wide.text = a.n + b.n, a.n = a.n WHERE b.n < 4",
     ],
 )
-def test_a_runaway_statement_fails(server, session, sql):
-    assert_refused(session, sql)
+def test_a_runaway_statement_fails_when_the_disk_is_full(server, session, sql, monkeypatch):
+    monkeypatch.setattr(write_input, "SPOOL_BYTES", MIB)
+    with limiting_file_size(12 * MIB):
+        assert_fails(session, sql, 1114)
     assert query(session, "SELECT id, v, (SELECT COUNT(text) FROM wide) FROM t") == [(1, 0, 0)]
     assert measure_bytes(server) == 0
 
@@ -138,32 +165,100 @@ def test_a_refused_load_leaves_the_earlier_statements(session, tmp_path, columns
     query(session, "CREATE TABLE u LIKE t")
     for sql in ("BEGIN", UPDATE):
         query(session, sql)
-    assert_refused(session, f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE u {columns}")
+    with limiting_file_size(12 * MIB):
+        assert_fails(session, f"LOAD DATA LOCAL INFILE '{tmp_path}/rows' INTO TABLE u {columns}", 1114)
     query(session, "COMMIT")
     assert query(session, "SELECT v, (SELECT COUNT(*) FROM u) FROM t") == [(1, 0)]
 
 
-def test_columns_that_would_be_too_large_as_rows_can_still_be_committed(session):
-    query(session, "CREATE TABLE u (id INT PRIMARY KEY)")
-    query(session, "BEGIN")
-    query(session, "INSERT INTO u SELECT a.n * 1000 + b.n FROM n a, n b WHERE a.n < 100")
-    assert_refused(session, "DELETE FROM u WHERE id = 5")
-    query(session, "COMMIT")
-    assert query(session, "SELECT COUNT(*) FROM u") == [(100_000,)]
+def fill(session, start, stop):
+    """Insert rows with random keys, of which 4,000 exceed the limit."""
+    numbers = f"SELECT a.n * 1000 + b.n AS n FROM n a, n b WHERE a.n >= {start // 1000} AND a.n < {stop // 1000}"
+    query(session, f"INSERT INTO u SELECT MD5(n), n, n % 100, REPEAT('x', 700) FROM ({numbers}) q ORDER BY n")
 
 
-def test_the_largest_transaction_is_refused_and_the_others_continue(server, session):
-    with server.connect() as second, server.connect() as third, server.connect() as small:
-        for one in (session, second, third):
+@pytest.fixture
+def spilled(server, session):
+    """Give `session` 10,000 uncommitted rows. Another transaction keeps it from locking the whole table."""
+    query(session, "CREATE TABLE u (id CHAR(32) PRIMARY KEY, n INT UNIQUE, g INT, text TEXT, KEY (g))")
+    with server.connect() as other:
+        for sql in ("BEGIN", "INSERT INTO u (id) VALUES ('other')"):
+            query(other, sql)
+        query(session, "BEGIN")
+        fill(session, 0, 10_000)
+        query(other, "ROLLBACK")
+    assert measure_bytes(server) < LIMIT_BYTES + 2 * MIB and count_spill_files()
+    return session
+
+
+def test_a_spilled_transaction_reads_and_rolls_back_its_rows(spilled):
+    def summarize():
+        by_key = query(spilled, "SELECT g FROM u WHERE id = MD5(7)")
+        by_index = query(spilled, "SELECT n FROM u WHERE n < 9 ORDER BY n DESC LIMIT 2")
+        joined = query(spilled, "SELECT COUNT(*), SUM(a.g) FROM u a JOIN u b ON a.n + 1 = b.n + 1")
+        return by_key, by_index, query(spilled, "SELECT COUNT(*) FROM u WHERE g = 8"), joined
+
+    first = [(7,)], [(8,), (7,)], [(100,)], [(10_000, 495_000)]
+    assert summarize() == first
+    assert_fails(spilled, "INSERT INTO u (id, n) VALUES ('new', 3)", 1062)
+    assert_fails(spilled, "INSERT INTO u (id) VALUES (UPPER(MD5(3)))", 1062)
+    for sql in ("SAVEPOINT s", "DELETE FROM u WHERE g = 8", "UPDATE u SET g = g * 3"):
+        query(spilled, sql)
+    assert_fails(spilled, "UPDATE u SET g = 0, n = IF(n = 9999, 1, n) ORDER BY n", 1062)
+    assert summarize() == ([(21,)], [(7,), (6,)], [(0,)], [(9900, 3 * 494_200)])
+    for sql in ("ROLLBACK TO s", "COMMIT"):
+        query(spilled, sql)
+        assert summarize() == first
+    wait_for(lambda: not count_spill_files(), 30, "the end of the spill file")
+
+
+def test_other_sessions_meet_spilled_rows(server, spilled):
+    with server.connect() as other:
+        assert query(other, "SELECT COUNT(*) FROM u") == [(0,)]
+        query(other, "BEGIN")
+        assert query(other, "SELECT n FROM u WHERE n BETWEEN 5 AND 6 FOR UPDATE SKIP LOCKED") == []
+        assert_fails(other, "SELECT n FROM u WHERE n BETWEEN 2 AND 4 FOR UPDATE NOWAIT", 3572)
+        for sql in ("ROLLBACK", "SET SESSION transaction_isolation = 'READ-UNCOMMITTED'"):
+            query(other, sql)
+        assert query(other, "SELECT COUNT(*), MIN(n) FROM u") == [(10_000, 0)]
+
+
+def test_many_locks_become_a_table_lock_when_the_table_is_free(server, session, monkeypatch):
+    monkeypatch.setattr(large_writes, "ESCALATION_LOCKS", 100)
+    monkeypatch.setattr(large_writes, "_ESCALATION_WAIT_S", 0.01)
+    upsert = "INSERT INTO t (id) SELECT n + {} FROM n ON DUPLICATE KEY UPDATE v = 1"
+    with server.connect() as other:
+        for one, sql in ((other, "BEGIN"), (other, UPDATE), (session, "BEGIN"), (session, upsert.format(1000))):
+            query(one, sql)
+        query(session, upsert.format(2000))
+        query(other, "COMMIT")
+        assert query(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT") == [(1,)]
+        query(session, upsert.format(3000))
+        assert_fails(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT", 3572)
+
+
+def test_all_transactions_share_the_limit(server, session):
+    with server.connect() as second, server.connect() as third:
+        for first_id, one in ((100, session), (200, second), (300, third)):
             query(one, "BEGIN")
-        insert_mib(session, 100, 12)
-        insert_mib(second, 200, 8)
-        with pytest.raises(pymysql.MySQLError, match="3170"):
-            insert_mib(session, 112, 3)
-        with pytest.raises(pymysql.MySQLError, match="3170"):  # the largest stays idle, so there is a second bound
-            insert_mib(third, 300, 7)
-        query(small, UPDATE)
-        query(session, "ROLLBACK")
-        insert_mib(second, 208, 2)
-        query(second, "COMMIT")
-        assert query(small, "SELECT COUNT(*), SUM(v) FROM t") == [(11, 1)]
+            insert_mib(one, first_id, 4)
+        assert measure_bytes(server) < 2 * LIMIT_BYTES
+        for one, sql in ((session, "ROLLBACK"), (second, "COMMIT"), (third, "COMMIT")):
+            query(one, sql)
+    assert query(session, "SELECT COUNT(*), SUM(LENGTH(text)) FROM t WHERE id > 1") == [(8, 8 * MIB)]
+
+
+@pytest.mark.parametrize("is_stored", [True, False])
+def test_a_large_insert_runs_no_query_for_each_row(session, monkeypatch, is_stored):
+    async def refuse(*_, **__):
+        return False
+
+    for name in () if is_stored else ("require", "load"):
+        monkeypatch.setattr(RowStore, name, refuse)
+    query(session, "CREATE TABLE u (id INT PRIMARY KEY, n INT UNIQUE, t BIGINT, FOREIGN KEY (t) REFERENCES t (id))")
+    call_duckdb, calls = duckdb_calls.call_duckdb, []
+    monkeypatch.setattr(duckdb_calls, "call_duckdb", lambda *arguments: calls.append(1) or call_duckdb(*arguments))
+    for start in (0, 500):
+        query(session, "INSERT IGNORE INTO u VALUES " + ",".join(f"({n}, {n}, 1)" for n in range(start, start + 1000)))
+    assert not calls if is_stored else 0 < len(calls) < 20
+    assert query(session, "SELECT COUNT(*) FROM u") == [(1500,)]

@@ -11,11 +11,11 @@ use super::ranges::encode_key;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
-use crate::store::reader::{Content, Entry, Read, Reader};
+use crate::store::reader::{Content, Entry, Read, Reader, Stop};
 use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, ScanCost};
 use crate::transaction::context::Context;
-use crate::transaction::write_set::TableWrites;
+use crate::transaction::table_writes::{Search, TableWrites};
 use crate::value::{Value, Values};
 
 const OWN_ROWS_PER_STEP: usize = 256;
@@ -45,8 +45,15 @@ pub struct IndexView<'r> {
     writes: Option<&'r TableWrites>,
     /// The name of the secondary index among those of `writes`.
     own_index: Option<&'r [u8]>,
+    /// Each range has one whole key of `own_index`.
+    is_equality: bool,
     /// The work beyond what the reader counts.
     work: &'r Cell<usize>,
+}
+
+/// An error of a spill file must not replace the row store. Python meets it again, and reports it.
+fn decline(_: std::io::Error) -> Stop {
+    Stop::Declined
 }
 
 impl IndexView<'_> {
@@ -69,22 +76,37 @@ impl IndexView<'_> {
         visit: &mut dyn FnMut(&Entry) -> Read<bool>,
     ) -> Read<bool> {
         let (low, high) = match range {
+            KeyRange::Point(key) if self.own_index.is_none() => {
+                let Some(change) = writes.get(key).map_err(decline)? else {
+                    return self.reader.walk(range, backwards, visit);
+                };
+                self.reader.count_entries(1)?;
+                return change
+                    .after()
+                    .map_or(Ok(true), |row| visit(&Entry { bytes: key, key, content: Content::Row(row) }));
+            }
             KeyRange::Point(key) => (key, &[key, &[key::END][..]].concat()),
             KeyRange::Between(low, high) => (low, high),
         };
-        let mut own = writes.search_entries(self.own_index, low, high);
-        let mut own = std::iter::from_fn(|| if backwards { own.next_back() } else { own.next() }).peekable();
+        let search = Search { index: self.own_index, low, high, backwards, is_equality: self.is_equality };
+        let mut own = writes.search(search).map_err(decline)?;
+        let mut next = own.next().map_err(decline)?;
         let mut visit_up_to = |stored: Option<&Entry>| {
-            let is_earlier = |bytes| stored.is_none_or(|stored| (bytes < stored.bytes) != backwards);
-            while let Some((bytes, key, change)) = own.next_if(|&(bytes, ..)| is_earlier(bytes)) {
+            while let Some(found) =
+                next.take_if(|it| stored.is_none_or(|stored| (it.entry() < stored.bytes) != backwards))
+            {
                 self.reader.count_entries(1)?;
-                if let Some(row) = change.after()
-                    && !visit(&Entry { bytes, key, content: Content::Row(row) })?
+                if let Some(row) = found.change.after()
+                    && !visit(&Entry { bytes: found.entry(), key: found.key(), content: Content::Row(row) })?
                 {
                     return Ok(false);
                 }
+                next = own.next().map_err(decline)?;
             }
-            stored.filter(|stored| writes.get(stored.key).is_none()).map_or(Ok(true), &mut *visit)
+            match stored {
+                Some(stored) if writes.get(stored.key).map_err(decline)?.is_none() => visit(stored),
+                _ => Ok(true),
+            }
         };
         Ok(self.reader.walk(range, backwards, |stored| visit_up_to(Some(stored)))? && visit_up_to(None)?)
     }
@@ -93,6 +115,21 @@ impl IndexView<'_> {
         let row = self.reader.read_row(entry, |data| StoredRow::copy(arena, entry.key, data))?;
         self.add_work(ROW_WORK - ENTRY_WORK + row.data.len() / BYTES_PER_WORK);
         Ok(row)
+    }
+
+    fn copy_rows<'a>(
+        &self,
+        state: &State<'a>,
+        range: &KeyRange,
+        limit: usize,
+        backwards: bool,
+    ) -> Read<&'a [StoredRow<'a>]> {
+        let mut rows = ArenaVec::new_in(state.arena);
+        self.walk(range, backwards, |entry| {
+            rows.push(self.copy_row(entry, state.arena)?);
+            Ok(rows.len() < limit && state.work + self.work.get() <= state.max_work)
+        })?;
+        Ok(rows.into_bump_slice())
     }
 
     pub fn add_work(&self, work: usize) {
@@ -126,7 +163,7 @@ impl<'a> Execution<'a, '_> {
         let transaction = self.context.map(Context::transaction);
         let writes = transaction.as_ref().and_then(|it| it.writes.get(index.table)).filter(|it| it.count_rows() > 0);
         let outcome = snapshot.store.read(&snapshot.table, index.number, snapshot.lsn, |reader| {
-            read(&IndexView { reader, writes, own_index, work }, self.state)
+            read(&IndexView { reader, writes, own_index, is_equality: false, work }, self.state)
         });
         drop(transaction);
         let (result, cost) = self.state.require_found(outcome)?;
@@ -167,13 +204,19 @@ impl<'a> Execution<'a, '_> {
         limit: usize,
         backwards: bool,
     ) -> Attempt<&'a [StoredRow<'a>]> {
+        self.view_index(snapshot, index, |view, state| view.copy_rows(state, range, limit, backwards))
+    }
+
+    /// Returns the rows that have given values in all parts of `index`.
+    pub fn fetch_equal(
+        &mut self,
+        snapshot: &TableSnapshot,
+        index: &Index,
+        range: &KeyRange,
+    ) -> Attempt<&'a [StoredRow<'a>]> {
+        let is_equality = snapshot.table.schema().get_splitter(index.number).is_none() && index.number > 0;
         self.view_index(snapshot, index, |view, state| {
-            let mut rows = ArenaVec::new_in(state.arena);
-            view.walk(range, backwards, |entry| {
-                rows.push(view.copy_row(entry, state.arena)?);
-                Ok(rows.len() < limit && state.work + view.work.get() <= state.max_work)
-            })?;
-            Ok(rows.into_bump_slice())
+            IndexView { is_equality, ..*view }.copy_rows(state, range, usize::MAX, false)
         })
     }
 
@@ -185,7 +228,7 @@ impl<'a> Execution<'a, '_> {
     /// Indexes the transaction's own rows for a search of a secondary index, and returns the name of that index.
     ///
     /// The rows stay indexed even if there are too many for this statement, so a later one can succeed.
-    pub(super) fn update_own_index(&mut self, snapshot: &TableSnapshot, index: &Index) -> Attempt<Option<[u8; 3]>> {
+    pub fn update_own_index(&mut self, snapshot: &TableSnapshot, index: &Index) -> Attempt<Option<[u8; 3]>> {
         let schema = snapshot.table.schema();
         let is_inverted = schema.get_splitter(index.number).is_some();
         let name = [0, index.number as u8, if is_inverted { 0 } else { index.parts.len() as u8 }];
@@ -193,9 +236,9 @@ impl<'a> Execution<'a, '_> {
             return Ok(None);
         };
         while let Some(writes) = transaction.writes.get_mut(index.table).filter(|writes| writes.count_rows() > 0) {
-            let changes = writes.list_unindexed(&name, OWN_ROWS_PER_STEP);
+            let changes = writes.list_unindexed(&name, OWN_ROWS_PER_STEP)?;
             let (mut keys, mut work) = (Vec::with_capacity(changes.len()), 0);
-            for (slot, change) in &changes {
+            for (change, place) in changes {
                 work += ROW_WORK + change.row.len() / BYTES_PER_WORK;
                 let own_keys = match change.after() {
                     None => Vec::new(),
@@ -206,10 +249,14 @@ impl<'a> Execution<'a, '_> {
                     }
                     Some(row) => {
                         schema.note_texts(index.number, Some(row));
-                        vec![self.encode_entry(index, row)?]
+                        // The step is charged at its end, so that it always makes progress.
+                        let max_work = std::mem::replace(&mut self.state.max_work, usize::MAX);
+                        let entry = self.encode_entry(index, row);
+                        self.state.max_work = max_work;
+                        vec![entry?]
                     }
                 };
-                keys.push((*slot, own_keys));
+                keys.push((place, own_keys));
                 if work > MAX_WORK {
                     break;
                 }
@@ -217,7 +264,7 @@ impl<'a> Execution<'a, '_> {
             if keys.is_empty() {
                 return Ok(Some(name));
             }
-            writes.add_to_index(&name, keys);
+            writes.add_to_index(&name, keys)?;
             self.state.charge(work)?;
         }
         Ok(None)

@@ -17,6 +17,7 @@ use crate::key::AFTER_PREFIX;
 use crate::store::record::split_entry;
 use crate::store::scan::{KeyRange, Scan};
 use crate::transaction::context::Context;
+use crate::transaction::table_writes::Search as OwnSearch;
 use crate::value::Value;
 
 pub const PAGE_ENTRIES: usize = 4096;
@@ -191,9 +192,10 @@ impl<'a> Execution<'a, '_> {
         let ranges = [KeyRange::Between(read.start.clone(), read.end.clone())];
         let scan =
             Scan { index: index.number, ranges: &ranges, lsn: snapshot.lsn, limit, backwards, ..Scan::default() };
+        let mut failure = None;
         let outcome = snapshot.store.visit_entries(&snapshot.table, &scan, |entry| {
             let (term, key) = split_entry(entry);
-            if writes.is_none_or(|writes| writes.get(key).is_none()) {
+            if writes.is_none_or(|writes| writes.get(key).map_err(|error| failure = Some(error)) == Ok(None)) {
                 count += 1;
                 probe.region.is_none_or(|region| region.meets_term(term)).then(|| accept(key));
             }
@@ -201,17 +203,20 @@ impl<'a> Execution<'a, '_> {
             last.is_none()
         });
         let cost = self.state.require_found(outcome)?;
+        failure.map_or(Ok(()), Err)?;
         match (&last, backwards) {
             (None, _) => {}
             (Some(last), true) => (read.start, probe.range.end) = (last.clone(), last.clone()),
             (Some(last), false) => [read.end, probe.range.start] = [(); 2].map(|()| [last, &[0][..]].concat()),
         }
         let mut entries = cost.entries;
-        for (key, _) in
-            writes.zip(own_index).into_iter().flat_map(|(it, name)| it.search(Some(&name), &read.start, &read.end))
-        {
-            accept(key);
-            entries += 1;
+        if let Some((writes, name)) = writes.zip(own_index) {
+            let search = OwnSearch { index: Some(&name), low: &read.start, high: &read.end, ..OwnSearch::default() };
+            let mut own = writes.search(search)?;
+            while let Some(found) = own.next()? {
+                accept(found.key());
+                entries += 1;
+            }
         }
         drop(transaction);
         self.state.charge(SEARCH_WORK + entries * ENTRY_WORK + cost.count_read_work())?;

@@ -96,9 +96,7 @@ impl<'a> Execution<'a, '_> {
         let mut rows = self.state.require_found(snapshot.store.count_rows(&snapshot.table).map(Some))?;
         if let Some(writes) = self.context.map(|it| it.transaction()).as_ref().and_then(|it| it.writes.get(index.table))
         {
-            let changes =
-                writes.list(0).map(|change| i64::from(!change.is_deleted) - i64::from(change.before.is_some()));
-            rows = rows.saturating_add_signed(changes.sum());
+            rows = rows.saturating_add_signed(writes.count_added_rows());
             self.state.work += writes.count_rows() / 4;
         }
         Ok(rows)

@@ -2,7 +2,7 @@
 
 use super::run;
 use crate::text_rows::delimited::{self, Delimiters};
-use crate::text_rows::{CellKind, TextRows, values_list};
+use crate::text_rows::{CellKind, Field, TextRows, values_list};
 
 fn list_rows(rows: &TextRows) -> Vec<Vec<(CellKind, &[u8])>> {
     (0..rows.len()).map(|row| rows.get_row(row).collect()).collect()
@@ -23,7 +23,7 @@ fn values_lists() {
             assert_eq!(row.len(), width);
             assert!(row.iter().all(|&(kind, data)| kind != CellKind::Text || str::from_utf8(data).is_ok()));
         }
-        rows.build_columns(&vec![false; width]);
+        assert!(rows.encode(0..rows.len(), &vec![Field { is_binary: false, accepts_null: true }; width]).is_some());
     });
 }
 
@@ -41,7 +41,7 @@ fn lines_do_not_depend_on_blocks() {
             let (first, end, skipped) = delimited::read(&text[..text.len() / 2], delimiters, skipped, false);
             let (second, ..) = delimited::read(&text[end..], delimiters, skipped, true);
             assert!(list_rows(&whole) == [list_rows(&first), list_rows(&second)].concat());
-            first.build_columns(&[false, true]);
+            first.encode(0..first.len(), &[false, true].map(|is_binary| Field { is_binary, accepts_null: is_binary }));
         });
     }
 }

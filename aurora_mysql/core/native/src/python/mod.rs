@@ -18,6 +18,7 @@ mod quarantine;
 mod redo;
 mod result;
 mod routing;
+mod row_spool;
 mod rows;
 mod session;
 mod statement;
@@ -72,6 +73,7 @@ mod _native {
             Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,
             may_commit,
         },
+        row_spool::RowSpool,
         rows::{Projection, Rows},
         session::Session,
         statement::{PreparedText, Statement, StatementCache},

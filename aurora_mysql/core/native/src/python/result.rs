@@ -119,7 +119,7 @@ fn read_object<'a>(
 }
 
 /// Copies the buffers of a pyarrow array, because safe code can't borrow them without the GIL.
-fn copy_array(array: &Bound<PyAny>) -> PyResult<Array> {
+pub fn copy_array(array: &Bound<PyAny>) -> PyResult<Array> {
     let arrow_type = array.getattr("type")?;
     let Some(read) = find_reader(arrow_type.str()?.to_str()?) else {
         return copy_array(&print_array(array)?);

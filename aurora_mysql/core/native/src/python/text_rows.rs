@@ -6,14 +6,11 @@ use pyo3::types::{PyBytes, PyInt, PyList, PyString};
 
 use super::convert::to_object;
 use super::quarantine::make_panic_error;
-use super::rows::run_sized;
-use crate::columns::ArrayBuilder;
+use super::rows::{Rows, run_sized};
 use crate::panics;
 use crate::text_rows::delimited::{self, Delimiters};
-use crate::text_rows::{self, CellKind, values_list};
+use crate::text_rows::{self, CellKind, Field, values_list};
 use crate::value::Value;
-
-type Column<'py> = ([Bound<'py, PyBytes>; 3], bool);
 
 #[pyclass(frozen)]
 pub struct TextRows(text_rows::TextRows);
@@ -55,12 +52,16 @@ impl TextRows {
         self.0.count_bytes()
     }
 
-    fn build_columns<'py>(&self, py: Python<'py>, are_binary: Vec<bool>) -> PyResult<Option<Vec<Column<'py>>>> {
-        let columns = run_contained(py, self.0.count_bytes(), || self.0.build_columns(&are_binary))?;
-        let convert = |(array, has_number): (ArrayBuilder, bool)| {
-            ([array.validity, array.fixed, array.strings].map(|data| PyBytes::new(py, &data)), has_number)
-        };
-        Ok(columns.map(|columns| columns.into_iter().map(convert).collect()))
+    #[getter]
+    fn has_expressions(&self) -> bool {
+        self.0.has_expressions
+    }
+
+    fn encode(&self, py: Python, start: usize, stop: usize, fields: Vec<(bool, bool)>) -> PyResult<Option<Rows>> {
+        let fields: Vec<_> =
+            fields.into_iter().map(|(is_binary, accepts_null)| Field { is_binary, accepts_null }).collect();
+        let encode = || self.0.encode(start..stop.min(self.0.len()), &fields).map(Rows::from);
+        run_contained(py, self.0.count_bytes(), encode)
     }
 
     fn list_literals<'py>(

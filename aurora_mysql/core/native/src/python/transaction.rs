@@ -2,7 +2,8 @@
 //!
 //! Python objects are built only after the transaction's mutex is released, because that can run any Python code.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
@@ -16,8 +17,20 @@ use super::write_set::TableWrites;
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::locks::Owner;
 use crate::session;
-use crate::transaction::{self, Handle, Isolation, Options, SLICE, size_limit, undo_log};
+use crate::transaction::{self, Handle, Isolation, Options, SLICE, spilling, undo_log};
 use crate::value::Values;
+
+const MERGED_BYTES_PER_STEP: usize = 2 << 20;
+
+/// Returns the MySQLError for a failure of a spill file.
+pub fn make_spill_error(error: io::Error) -> PyErr {
+    let is_full = matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge);
+    Python::attach(|py| {
+        py.import("aurora_mysql.errors")
+            .and_then(|errors| errors.call_method1("spill_error", (is_full, error.to_string())))
+            .map_or_else(|failure| failure, PyErr::from_value)
+    })
+}
 
 type TableRow<'py> = (TableId, Bound<'py, PyTuple>);
 
@@ -140,21 +153,15 @@ impl Transaction {
 
     #[getter]
     fn size_bytes(&self) -> usize {
-        self.lock().measure_bytes()
+        self.lock().writes.measure_bytes()
     }
 
-    fn add_input_bytes(&self, size_bytes: isize) {
-        let size = &mut self.lock().size;
-        size.input_bytes = size.input_bytes.saturating_add_signed(size_bytes);
+    fn spill(&self, py: Python, directory: PathBuf) -> PyResult<()> {
+        py.detach(|| spilling::spill(&self.handle, &directory)).map_err(make_spill_error)
     }
 
-    fn give_size_priority(&self) {
-        self.lock().size.has_priority = true;
-    }
-
-    fn find_exceeded_limit(&self) -> Option<usize> {
-        let shared = &self.core.shared;
-        size_limit::exceeds_limit(shared, &self.handle).then(|| shared.uncommitted_limit_bytes.load(Relaxed))
+    fn merge_runs(&self, py: Python) -> PyResult<bool> {
+        py.detach(|| self.lock().writes.merge_runs(MERGED_BYTES_PER_STEP)).map_err(make_spill_error)
     }
 
     fn list_written_tables(&self) -> Vec<TableId> {
@@ -204,6 +211,8 @@ impl Transaction {
 
     fn end(&self) -> bool {
         let mut transaction = self.lock();
-        transaction.end(&self.core.shared, SLICE) && transaction.writes.roll_back(0, SLICE, |_, _| {})
+        let is_done = transaction.end(&self.core.shared, SLICE);
+        transaction.writes.clear();
+        is_done
     }
 }

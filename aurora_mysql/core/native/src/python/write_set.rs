@@ -1,20 +1,26 @@
 //! Python's access to a transaction's uncommitted rows of one table. Keys are tuples of normalized values.
 
+use std::io;
 use std::sync::Arc;
 
-use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-use super::convert::{encode_row, to_tuple, untag};
+use super::convert::{encode_row, to_tuple};
 use super::redo::{NetChanges, convert_written};
-use crate::context::Tag;
+use super::rows::{Rows, run_sized};
+use super::transaction::make_spill_error;
 use crate::ids::TableId;
 use crate::key;
 use crate::redo::WrittenRows;
-use crate::transaction::write_set::{self, RowChange};
+use crate::rows::RowSetBuilder;
+use crate::transaction::table_writes::{self, Search};
+use crate::transaction::write_set::RowChange;
 use crate::transaction::{Handle, SLICE};
 use crate::value::{Kind, Values};
+
+/// A smaller row counts as this much, which limits the number of rows in a part.
+const MIN_ROW_BYTES: usize = 100;
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
 /// A key, the committed row, the new or the deleted row, and whether it is deleted.
@@ -51,12 +57,44 @@ impl TableWrites {
     }
 
     /// Returns the default if the transaction has not written to the table.
-    fn read<T: Default>(&self, read: impl FnOnce(&write_set::TableWrites) -> T) -> T {
+    fn read<T: Default>(&self, read: impl FnOnce(&table_writes::TableWrites) -> T) -> T {
         self.handle.lock().unwrap().writes.get(self.table).map(read).unwrap_or_default()
     }
 
-    fn copy_slice(&self, start: usize, count: usize) -> Vec<RowChange> {
-        self.read(|writes| writes.list(start).take(count).cloned().collect())
+    fn try_read<T: Default>(&self, read: impl FnOnce(&table_writes::TableWrites) -> io::Result<T>) -> io::Result<T> {
+        self.read(|writes| Some(read(writes))).unwrap_or_else(|| Ok(T::default()))
+    }
+
+    /// Visits about `size_bytes` of changes in key order, from the key `start` on. Returns where the others start.
+    fn visit(
+        &self,
+        py: Python,
+        start: Vec<u8>,
+        mut size_bytes: usize,
+        mut visit: impl FnMut(&RowChange) + Send,
+    ) -> PyResult<Option<Vec<u8>>> {
+        let work_bytes = size_bytes.min(self.read(|it| if it.is_spilled() { usize::MAX } else { it.measure_bytes() }));
+        let visit_slices = || {
+            let mut next = Some(start);
+            // Other sessions may need the transaction's lock meanwhile.
+            while let Some(low) = next.take_if(|_| size_bytes > 0) {
+                next = self.try_read(|writes| {
+                    let (mut rows, mut count) =
+                        (writes.search(Search { low: &low, high: &[key::END], ..Search::default() })?, 0);
+                    while let Some(found) = rows.next()? {
+                        if count == SLICE || size_bytes == 0 {
+                            return Ok(Some(found.key().to_vec()));
+                        }
+                        visit(&found.change);
+                        size_bytes = size_bytes.saturating_sub(found.change.measure_images().max(MIN_ROW_BYTES));
+                        count += 1;
+                    }
+                    Ok(None)
+                })?;
+            }
+            Ok(next)
+        };
+        run_sized(py, work_bytes, visit_slices).map_err(make_spill_error)
     }
 }
 
@@ -64,12 +102,17 @@ impl TableWrites {
 impl TableWrites {
     #[getter]
     fn row_count(&self) -> usize {
-        self.read(write_set::TableWrites::count_rows)
+        self.read(table_writes::TableWrites::count_rows)
     }
 
     #[getter]
-    fn batch_row_count(&self) -> usize {
-        self.read(write_set::TableWrites::count_batch_rows)
+    fn size_bytes(&self) -> usize {
+        self.read(table_writes::TableWrites::measure_bytes)
+    }
+
+    #[getter]
+    fn is_spilled(&self) -> bool {
+        self.read(table_writes::TableWrites::is_spilled)
     }
 
     #[getter]
@@ -79,93 +122,83 @@ impl TableWrites {
 
     fn contains(&self, key: &Bound<PyTuple>) -> PyResult<bool> {
         let key = encode_key(key, &self.key_kinds)?;
-        Ok(self.read(|writes| writes.get(&key).is_some()))
+        self.try_read(|writes| Ok(writes.get(&key)?.is_some())).map_err(make_spill_error)
     }
 
     fn find<'py>(&self, key: &Bound<'py, PyTuple>) -> PyResult<(bool, Option<Bound<'py, PyTuple>>)> {
         let encoded = encode_key(key, &self.key_kinds)?;
-        let found = self.read(|writes| writes.get(&encoded).map(|change| change.after().cloned()));
+        let found = self.try_read(|writes| Ok(writes.get(&encoded)?.map(|change| change.after().cloned())));
+        let found = found.map_err(make_spill_error)?;
         Ok((found.is_some(), found.flatten().map(|row| to_tuple(key.py(), Values(&row))).transpose()?))
     }
 
-    fn write(&self, change: Change) -> PyResult<bool> {
+    fn write(&self, change: Change) -> PyResult<()> {
         let (key, change) = encode_change(change, &self.key_kinds)?;
         let mut transaction = self.handle.lock().unwrap();
         transaction.uses_counters = true;
-        Ok(transaction.writes.write(self.table, &key, change))
+        let outcome = transaction.writes.write(self.table, &key, change);
+        drop(transaction);
+        outcome.map_err(make_spill_error)
     }
 
-    fn search<'py>(
-        &self,
-        index: &str,
-        low: &Bound<'py, PyTuple>,
-        high: &Bound<PyTuple>,
-        limit: Option<usize>,
-    ) -> PyResult<Tuples<'py>> {
-        let (start, mut end) = (encode_key(low, &[])?, encode_key(high, &[])?);
-        end.push(key::END);
-        let rows: Vec<_> = self.read(|writes| {
-            let found = writes.search(Some(index.as_bytes()), &start, &end).filter_map(|(_, change)| change.after());
-            found.take(limit.unwrap_or(usize::MAX)).cloned().collect()
+    fn search<'py>(&self, index: &str, values: &Bound<'py, PyTuple>, limit: Option<usize>) -> PyResult<Tuples<'py>> {
+        let low = &encode_key(values, &[])?;
+        let (index, high) = (Some(index.as_bytes()), &[low, &[key::END][..]].concat());
+        let rows = self.try_read(|writes| {
+            let mut cursor = writes.search(Search { index, low, high, backwards: false, is_equality: true })?;
+            let mut rows = Vec::new();
+            while Some(rows.len()) != limit
+                && let Some(found) = cursor.next()?
+            {
+                rows.extend(found.change.after().cloned());
+            }
+            Ok(rows)
         });
-        rows.iter().map(|row| to_tuple(low.py(), Values(row))).collect()
+        rows.map_err(make_spill_error)?.iter().map(|row| to_tuple(values.py(), Values(row))).collect()
     }
 
     fn update_index(&self, index: &str, compute_key: &Bound<PyAny>) -> PyResult<bool> {
-        let (version, changes) = self.read(|writes| (writes.version, writes.list_unindexed(index.as_bytes(), SLICE)));
-        let mut keys = Vec::with_capacity(changes.len());
-        for (slot, change) in &changes {
+        let name = index.as_bytes();
+        let (version, changes) = match self.handle.lock().unwrap().writes.get_mut(self.table) {
+            Some(writes) if !writes.is_indexed(name) => (writes.version, writes.list_unindexed(name, SLICE)),
+            _ => return Ok(true),
+        };
+        let mut keys = Vec::new();
+        for (change, place) in changes.map_err(make_spill_error)? {
             let row = change.after().map(|row| to_tuple(compute_key.py(), Values(row))).transpose()?;
             let key = row.map(|row| compute_key.call1((row,))).transpose()?.filter(|key| !key.is_none());
-            keys.push((*slot, key.map(|key| encode_key(key.cast()?, &[])).transpose()?));
+            keys.push((place, key.map(|key| encode_key(key.cast()?, &[])).transpose()?));
         }
-        match self.handle.lock().unwrap().writes.get_mut(self.table) {
-            Some(writes) if writes.version != version => return Ok(false),
-            Some(writes) if !keys.is_empty() => writes.add_to_index(index.as_bytes(), keys),
-            _ => {}
-        }
-        Ok(changes.len() < SLICE)
-    }
-
-    fn list_rows<'py>(
-        &self,
-        py: Python<'py>,
-        start: usize,
-        count: usize,
-    ) -> PyResult<Vec<(Bound<'py, PyTuple>, bool)>> {
-        self.copy_slice(start, count).iter().map(|one| Ok((to_tuple(py, Values(&one.row))?, one.is_deleted))).collect()
-    }
-
-    fn list_net_changes(&self, py: Python, start: usize, count: usize) -> Option<NetChanges> {
-        let collect = || {
-            let mut rows = WrittenRows::default();
-            // Other sessions may need the transaction's lock meanwhile.
-            for first in (start..start + count).step_by(SLICE) {
-                let changes = self.copy_slice(first, SLICE.min(start + count - first));
-                changes.iter().for_each(|change| _ = rows.add(change, 0));
+        let is_indexed = match self.handle.lock().unwrap().writes.get_mut(self.table) {
+            Some(writes) if writes.version == version => {
+                writes.add_to_index(name, keys).map(|()| writes.is_indexed(name))
             }
-            (rows.len() > 0).then(|| convert_written(rows))
+            _ => Ok(false),
         };
-        if count > SLICE { py.detach(collect) } else { collect() }
+        is_indexed.map_err(make_spill_error)
     }
 
-    fn list_batches(&self, py: Python) -> Vec<Py<PyAny>> {
-        let batches: Vec<_> = self.read(|writes| writes.list_batches().cloned().collect());
-        batches.iter().map(|batch| untag(py, batch)).collect()
+    fn read_rows(&self, py: Python, start: Vec<u8>, size_bytes: usize) -> PyResult<(Rows, Rows, Option<Vec<u8>>)> {
+        let mut parts: [RowSetBuilder; 2] = Default::default();
+        let next = self.visit(py, start, size_bytes, |one| parts[usize::from(one.is_deleted)].push(Some(&one.row)))?;
+        let [rows, deleted] = parts.map(|part| part.finish().into());
+        Ok((rows, deleted, next))
     }
 
-    fn add_batch(&self, batch: Py<PyAny>, row_count: usize, size_bytes: usize) -> PyResult<()> {
-        let mut transaction = self.handle.lock().unwrap();
-        transaction.uses_counters = true;
-        let is_added = transaction.writes.add_batch(self.table, Arc::new(batch), row_count, size_bytes);
-        is_added.then_some(()).ok_or_else(|| PyRuntimeError::new_err("the table has changes of single rows"))
+    fn read_net_changes(
+        &self,
+        py: Python,
+        start: Vec<u8>,
+        size_bytes: usize,
+    ) -> PyResult<(NetChanges, Option<Vec<u8>>)> {
+        let mut rows = WrittenRows::default();
+        let next = self.visit(py, start, size_bytes, |change| _ = rows.add(change, 0))?;
+        Ok((convert_written(rows), next))
     }
 
-    fn expand_batch(&self, changes: Vec<Change>, rest: Option<(Py<PyAny>, usize)>) -> PyResult<()> {
-        let changes =
-            changes.into_iter().map(|change| encode_change(change, &self.key_kinds)).collect::<PyResult<_>>()?;
-        let rest = rest.map(|(batch, row_count)| (Arc::new(batch) as Tag, row_count));
-        self.handle.lock().unwrap().writes.expand_batch(self.table, changes, rest);
-        Ok(())
+    fn list_net_changes(&self) -> NetChanges {
+        let mut rows = WrittenRows::default();
+        self.read(|writes| writes.list(0).for_each(|change| _ = rows.add(change, 0)));
+        convert_written(rows)
     }
 }

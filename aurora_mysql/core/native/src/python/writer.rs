@@ -13,8 +13,10 @@ use super::convert::{encode_row, encode_value, to_object, to_tuple};
 use super::paused_operation::PausedOperation;
 use super::plan::{Program, to_value_error};
 use super::quarantine::make_panic_error;
-use super::transaction::Transaction;
+use super::rows::Rows;
+use super::transaction::{Transaction, make_spill_error};
 use crate::context::{Declined, SessionFlags, Written};
+use crate::rows::RowSet;
 use crate::session::Core;
 use crate::transaction::Handle;
 use crate::transaction::context::Context;
@@ -88,10 +90,30 @@ impl EncodedInput {
     }
 }
 
-/// What all operations of a statement share.
-/// The arena keeps a copy of every stored row that a write reads, so an operation starts a new one at this size.
-const MAX_ARENA_BYTES: usize = 64 << 20;
+/// The input rows of an operation.
+enum Inputs {
+    Objects(Vec<EncodedInput>),
+    /// Rows whose values were never Python objects.
+    Encoded(Arc<RowSet>),
+}
 
+impl Inputs {
+    fn decode<'a>(&'a self, arena: &'a Bump, number: usize, width: usize) -> Option<Input<'a>> {
+        match self {
+            Self::Objects(inputs) => Some(inputs.get(number)?.decode(arena, number)),
+            Self::Encoded(rows) => {
+                let mut values = bumpalo::collections::Vec::with_capacity_in(width, arena);
+                values.extend(Values(rows.get(number)?));
+                Some(Input { values: values.into_bump_slice(), marks: &[], number })
+            }
+        }
+    }
+}
+
+/// The arena keeps the values of every row, so an operation empties it at this size, which fits the CPU's cache.
+const MAX_ARENA_BYTES: usize = 256 << 10;
+
+/// What all operations of a statement share.
 struct Statement {
     core: Arc<Core>,
     handle: Handle,
@@ -105,22 +127,26 @@ impl Statement {
     async fn run(
         &self,
         operation: Operation,
-        inputs: &[EncodedInput],
+        inputs: &Inputs,
         exchange: &Exchange,
         progress: &mut Progress,
     ) -> Outcome<Vec<Vec<u8>>> {
         let context = Context::assisted(&self.core.shared, &self.handle, self.flags);
-        let (mut rows, mut inputs) = (Vec::new(), inputs.iter().enumerate().peekable());
-        while inputs.peek().is_some() {
-            let arena = Bump::new();
+        let (mut rows, mut arena, mut number, mut work) = (Vec::new(), Bump::new(), 0, 0);
+        let measure = |arena: &Bump| arena.allocated_bytes() - arena.chunk_capacity();
+        loop {
+            arena.reset();
             let literals = self.literals.decode(&arena, 0);
-            let max_bytes = arena.allocated_bytes() + MAX_ARENA_BYTES;
             let mut writer = Writer::new(&context, Some(exchange), &self.plan, literals, &arena, progress);
-            while let Some((number, input)) = inputs.next_if(|_| arena.allocated_bytes() < max_bytes) {
-                rows.extend(writer.run(operation, input.decode(&arena, number)).await?.map(encode_values));
+            let max_bytes = 8 * measure(&arena) + MAX_ARENA_BYTES;
+            writer.replace_work(work);
+            while measure(&arena) < max_bytes {
+                let Some(input) = inputs.decode(&arena, number, self.plan.table.columns.len()) else { return Ok(rows) };
+                rows.extend(writer.run(operation, input).await?.map(encode_values));
+                number += 1;
             }
+            work = writer.replace_work(0);
         }
-        Ok(rows)
     }
 }
 
@@ -133,6 +159,8 @@ pub struct RowWriter {
     default: Py<PyAny>,
     progress: Progress,
     running: Mutex<Option<PausedOperation<Finished>>>,
+    /// The operation has run a whole slice without a request, so other threads get the GIL during the next one.
+    releases_gil: bool,
 }
 
 /// The fields of `WriterOptions` in `core/types.py`.
@@ -158,8 +186,10 @@ impl RowWriter {
     fn poll<'py>(&mut self, py: Python<'py>, answer: Option<Answer>) -> PyResult<Bound<'py, PyAny>> {
         let slot = self.running.get_mut().unwrap();
         let running = slot.as_mut().ok_or_else(|| PyRuntimeError::new_err("no operation is running"))?;
-        if let Poll::Ready((progress, outcome)) = running.resume(answer) {
+        let step = if self.releases_gil { py.detach(|| running.resume(answer)) } else { running.resume(answer) };
+        if let Poll::Ready((progress, outcome)) = step {
             (self.progress, *slot) = (progress, None);
+            self.progress.spill_error.take().map_or(Ok(()), |error| Err(make_spill_error(error)))?;
             let rows = outcome.map_err(|stop| {
                 let reason = if let Stop::Declined(reason) = stop { reason } else { Declined::Constraint };
                 match reason {
@@ -171,6 +201,7 @@ impl RowWriter {
             return PyList::new(py, rows)?.into_bound_py_any(py);
         }
         let request = running.take_request().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
+        self.releases_gil = request.name == "pause";
         let values = Values(&request.values).map(|value| to_object(py, value));
         let rows = request.rows.iter().map(|row| to_tuple(py, Values(row)).map(Bound::into_any));
         (request.name, request.table, values.chain(rows).collect::<PyResult<Vec<_>>>()?).into_bound_py_any(py)
@@ -197,14 +228,18 @@ impl RowWriter {
         });
         let mut progress = Progress::new(Some(start_time_us));
         progress.ids.step = id_step;
-        Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default() })
+        Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default(), releases_gil: false })
     }
 
     fn start<'py>(&mut self, operation: &str, rows: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
         let py = rows.py();
         let operation = Operation::parse(operation).ok_or_else(|| PyValueError::new_err("unknown operation"))?;
-        let inputs = rows.try_iter()?.map(|row| EncodedInput::new(&row?, self.default.bind(py)));
-        let inputs = inputs.collect::<PyResult<Vec<_>>>()?;
+        let inputs = if let Ok(encoded) = rows.cast::<Rows>() {
+            Inputs::Encoded(encoded.get().set.clone())
+        } else {
+            let inputs = rows.try_iter()?.map(|row| EncodedInput::new(&row?, self.default.bind(py)));
+            Inputs::Objects(inputs.collect::<PyResult<_>>()?)
+        };
         let (statement, mut progress) = (self.statement.clone(), self.progress.take());
         *self.running.get_mut().unwrap() = Some(PausedOperation::new(async move |exchange: &Exchange| {
             let outcome = statement.run(operation, &inputs, exchange, &mut progress).await;
@@ -242,9 +277,8 @@ impl RowWriter {
         self.progress.ids.expected_rows = count;
     }
 
-    fn give_back_ids(&mut self, ids: Vec<i128>) -> (i128, i128) {
-        ids.into_iter().rev().for_each(|id| self.progress.ids.give_back(id));
-        (self.progress.ids.next, self.progress.ids.end)
+    fn expect_empty_table(&mut self) {
+        self.progress.has_empty_table = true;
     }
 
     fn summarize_insert(&self, has_several_rows: bool, warnings: u64, function_id: i128) -> (u64, u64, String) {

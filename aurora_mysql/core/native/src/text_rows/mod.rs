@@ -1,11 +1,12 @@
-//! Reads the rows of bulk input, which become Arrow columns or Python values.
+//! Reads the rows of bulk input, which become encoded rows or Python values.
 
 pub mod delimited;
 pub mod values_list;
 
 use std::ops::Range;
 
-use crate::columns::{ArrayBuilder, ArrowType};
+use crate::literals::parse;
+use crate::rows::{RowSet, RowSetBuilder};
 use crate::value::Value;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -19,6 +20,12 @@ pub enum CellKind {
     Hex,
 }
 
+#[derive(Clone, Copy)]
+pub struct Field {
+    pub is_binary: bool,
+    pub accepts_null: bool,
+}
+
 /// Rows of cells without their quotes and escapes. A number's cell has its digits.
 #[derive(Default)]
 pub struct TextRows {
@@ -28,7 +35,7 @@ pub struct TextRows {
     /// The end of each row in `cells`.
     row_ends: Vec<usize>,
     /// Some cells are literals within an expression.
-    has_expressions: bool,
+    pub has_expressions: bool,
 }
 
 impl TextRows {
@@ -48,32 +55,33 @@ impl TextRows {
         })
     }
 
-    /// Returns each column as strings or bytes, and whether it has a number.
+    /// Encodes some rows for the row writer. Invalid text becomes bytes, and an empty extra cell is dropped.
     ///
-    /// Returns `None` for a row of another width, invalid text, a binary literal or an expression.
-    pub fn build_columns(&self, are_binary: &[bool]) -> Option<Vec<(ArrayBuilder, bool)>> {
-        if self.has_expressions || (0..self.len()).any(|row| self.find_cells(row).len() != are_binary.len()) {
-            return None;
-        }
-        let mut columns: Vec<_> =
-            are_binary.iter().map(|_| (ArrayBuilder::new(ArrowType::Binary, self.len()), false)).collect();
-        // One validation of all data is much faster than one for each cell.
-        let is_valid = str::from_utf8(&self.data)
-            .is_ok_and(|text| self.cells.iter().all(|&(_, end)| text.is_char_boundary(end as usize)));
-        for row in 0..self.len() {
-            for (((array, has_number), is_binary), (kind, data)) in
-                columns.iter_mut().zip(are_binary).zip(self.get_row(row))
-            {
-                *has_number |= matches!(kind, CellKind::Integer | CellKind::Decimal);
-                match kind {
-                    CellKind::Null => array.push(Value::Null)?,
-                    CellKind::Bytes | CellKind::Hex => return None,
-                    _ if is_valid || *is_binary || str::from_utf8(data).is_ok() => array.push(Value::Bytes(data))?,
-                    _ => return None,
-                }
+    /// Returns `None` if a row has another width than `fields`, or a NULL that its field doesn't accept.
+    pub fn encode(&self, rows: Range<usize>, fields: &[Field]) -> Option<RowSet> {
+        let mut encoded = RowSetBuilder::default();
+        encoded.data.reserve(self.count_bytes() / self.len().max(1) * rows.len());
+        for mut cells in rows.map(|row| self.get_row(row)) {
+            for field in fields {
+                let value = match cells.next()? {
+                    (CellKind::Null, _) => field.accepts_null.then_some(Value::Null)?,
+                    (CellKind::Integer, data) => {
+                        parse::<i64>(data).map_or(Value::Decimal(data), |it| Value::Int(it.into()))
+                    }
+                    (CellKind::Decimal, data) => Value::Decimal(data),
+                    (CellKind::Text, data) if !field.is_binary && (data.is_ascii() || str::from_utf8(data).is_ok()) => {
+                        Value::Text(data)
+                    }
+                    (_, data) => Value::Bytes(data),
+                };
+                value.write(&mut encoded.data);
             }
+            if cells.len() > 1 || cells.any(|(kind, data)| kind != CellKind::Text || !data.is_empty()) {
+                return None;
+            }
+            encoded.end_row();
         }
-        Some(columns)
+        Some(encoded.finish())
     }
 
     fn find_cells(&self, row: usize) -> Range<usize> {

@@ -7,7 +7,7 @@ use std::sync::{Arc, MutexGuard};
 
 use super::key_changes::Fate;
 use super::shared::{Shared, State};
-use super::size_limit::exceeds_limit;
+use super::spilling::must_spill;
 use super::undo_log::WriteMark;
 use super::write_set::RowChange;
 use super::{Handle, Isolation, Options, Transaction};
@@ -136,8 +136,6 @@ impl<'a> Context<'a> {
 
     /// Returns the table's newest visible rows, and keeps its definition from changing.
     fn open(&self, transaction: &mut Transaction, state: &mut State, table: TableId) -> Attempt<TableSnapshot> {
-        let has_batches = transaction.writes.get(table).is_some_and(|writes| writes.count_batch_rows() > 0);
-        require(!has_batches, Declined::BulkRows)?;
         let snapshot = state.open(table)?;
         if !transaction.tables.contains(&table) {
             require(!self.flags.has_old_catalog, Declined::LockWait)?;
@@ -281,7 +279,7 @@ impl<'a> Context<'a> {
         for (_, handle) in writers.iter().filter(|(owner, _)| owner.session != self.owner.session) {
             let mut other = handle.lock().unwrap();
             if let Some(name) = other.find_incoming(table, index, range, &name_row)? {
-                // A bulk insert doesn't lock a row with a hidden key. As in InnoDB, it gets the lock when it is needed.
+                // A row that was written under a table lock has no lock. As in InnoDB, it gets the lock when it is needed.
                 self.shared.latch().locks.try_acquire(other.owner, &name, Mode::Exclusive);
                 return Ok(Some(name));
             }
@@ -304,19 +302,30 @@ impl<'a> Context<'a> {
         &self,
         table: TableId,
         key: &[u8],
-        change: &RowChange,
+        change: RowChange,
         enters_indexes: bool,
-    ) -> Attempt<Option<Insertion>> {
+    ) -> std::io::Result<Option<Insertion>> {
         let mut transaction = self.transaction();
         let blocked = enters_indexes.then(|| self.find_blocked_insertion(table, &change.row, change.before.as_deref()));
         let blocked = blocked.flatten();
-        require(blocked.is_some() || transaction.writes.write(table, key, change.clone()), Declined::BulkRows)?;
+        if blocked.is_none() {
+            transaction.writes.write(table, key, change)?;
+        }
         Ok(blocked)
     }
 
-    /// Returns whether the limit on uncommitted rows forbids another write.
-    pub fn exceeds_size_limit(&self) -> bool {
-        exceeds_limit(self.shared, self.handle)
+    pub fn must_spill(&self) -> bool {
+        must_spill(self.shared, self.handle)
+    }
+
+    /// Makes the statement look at its table locks again, which Python may have strengthened.
+    pub fn forget_table_locks(&self) {
+        self.intentions.borrow_mut().clear();
+    }
+
+    /// Returns whether the statement is known to have a table to itself.
+    pub fn has_whole_table(&self, table: TableId) -> bool {
+        self.intentions.borrow().contains(&(table, Mode::IntentExclusive, true))
     }
 
     /// Reserves `count` consecutive values of the table's counter and returns the first, unless Python must do that.

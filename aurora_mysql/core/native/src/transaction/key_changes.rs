@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use crate::ids::{Lsn, TableId};
 
-const MAX_CHANGES: usize = 20_000;
+pub const MAX_CHANGES: usize = 20_000;
 
 /// The keys are those of the row store. A row that has no `successor` was deleted, and its key was used again.
 pub struct KeyChange {

@@ -11,7 +11,9 @@ pub mod key_changes;
 #[cfg(test)]
 mod model_test;
 pub mod shared;
-pub mod size_limit;
+mod spilled_rows;
+pub mod spilling;
+pub mod table_writes;
 pub mod undo_log;
 pub mod write_set;
 
@@ -26,7 +28,7 @@ use crate::locks::Owner;
 use crate::locks::gaps::KeyRange;
 use context::StatementLog;
 use shared::{Shared, State, View};
-use size_limit::Size;
+use table_writes::Search;
 use undo_log::WriteMark;
 use write_set::WriteSet;
 
@@ -90,7 +92,8 @@ pub struct Transaction {
     /// The transaction may have advanced an AUTO_INCREMENT counter, which even a rollback must log.
     pub uses_counters: bool,
     pub writes: WriteSet,
-    pub size: Size,
+    /// The memory of `writes` when it was last compared with that of the other transactions.
+    allowed_bytes: usize,
     /// The tables whose definitions the transaction relies on. On the writer it has their metadata locks.
     pub tables: BTreeSet<TableId>,
     pub view_lsn: Option<Lsn>,
@@ -110,7 +113,7 @@ impl Transaction {
             is_new: true,
             uses_counters: false,
             writes,
-            size: Size::default(),
+            allowed_bytes: 0,
             tables,
             view_lsn: None,
             savepoints,
@@ -153,13 +156,13 @@ impl Transaction {
 
     /// Returns whether the core can commit or roll back the transaction.
     pub fn is_small(&self, shared: &Shared) -> bool {
-        let needs_python = |(table, writes): (TableId, &write_set::TableWrites)| {
-            table >= TableId::FIRST_TEMPORARY || writes.count_batch_rows() > 0
-        };
         self.writes.count_undo_entries() <= SLICE
             && self.writes.count_rows() <= MAX_ENDED_ROWS
             && self.writes.measure_bytes() <= MAX_ENDED_BYTES
-            && !self.writes.list_tables().any(needs_python)
+            && !self
+                .writes
+                .list_tables()
+                .any(|(table, writes)| table >= TableId::FIRST_TEMPORARY || writes.is_spilled())
             && (self.options.is_autocommit || shared.latch().locks.mark(self.owner.id) <= 2 * SLICE)
     }
 
@@ -185,8 +188,7 @@ impl Transaction {
 
     /// Passes the stored key and the data of a row that this transaction has brought into a range to `accept`.
     ///
-    /// Declines if the caller must call again: this call has indexed only some of many rows, or the table has batches
-    /// that Python must expand.
+    /// Declines if the caller must call again: this call has indexed only some of many rows.
     pub fn find_incoming<T>(
         &mut self,
         table: TableId,
@@ -195,21 +197,32 @@ impl Transaction {
         accept: impl Fn(&[u8], &[u8]) -> T,
     ) -> Attempt<Option<T>> {
         let Some(writes) = self.writes.get_mut(table).filter(|_| self.is_registered) else { return Ok(None) };
-        require(writes.count_batch_rows() == 0, Declined::BulkRows)?;
         let name = [b"gaps ", &index.compute_name()[..]].concat();
-        let keys: Vec<_> = (writes.list_unindexed(&name, SLICE).into_iter())
-            .map(|(slot, one)| {
-                (slot, one.after().map_or(Vec::new(), |row| index.list_new_keys(row, one.before.as_deref())))
+        let keys: Vec<_> = (writes.list_unindexed(&name, SLICE)?.into_iter())
+            .map(|(one, place)| {
+                (place, one.after().map_or(Vec::new(), |row| index.list_new_keys(row, one.before.as_deref())))
             })
             .collect();
-        let is_complete = keys.len() < SLICE;
-        writes.add_to_index(&name, keys);
-        require(is_complete, Declined::BulkRows)?;
+        writes.add_to_index(&name, keys)?;
+        require(writes.is_indexed(&name), Declined::BulkRows)?;
         // A row that was in the range before is found and locked like any committed row. A spatial search may skip it.
         let is_new = |before: Option<&[u8]>| {
             before.is_none_or(|row| index.inverted.is_some() || !range.contains(&index.encode_row(row)))
         };
-        let mut found = writes.search(Some(&name), &range.start, &range.end);
-        Ok(found.find(|(_, change)| is_new(change.before.as_deref())).map(|(key, change)| accept(key, &change.row)))
+        let mut rows =
+            writes.search(Search { index: Some(&name), low: &range.start, high: &range.end, ..Search::default() })?;
+        while let Some(found) = rows.next()? {
+            if is_new(found.change.before.as_deref()) {
+                return Ok(Some(accept(found.key(), &found.change.row)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A statement declines if a spill file fails. Python then reads the rows itself, and reports the error.
+impl From<std::io::Error> for Declined {
+    fn from(_: std::io::Error) -> Self {
+        Self::LargeTransaction
     }
 }

@@ -4,9 +4,10 @@
 //! savepoint holds. If no mark is left between two writes of a row, every rollback undoes both or neither, so the
 //! second write needs no entry.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use super::write_set::Slot;
+use super::table_writes::Slot;
 use crate::ids::TableId;
 use crate::store::record::Bytes;
 
@@ -32,7 +33,14 @@ pub enum Undo {
         is_deleted: bool,
         written_at: usize,
     },
-    Batch,
+}
+
+/// A version of a row, and the position of its write.
+#[derive(Clone)]
+pub struct Image {
+    pub row: Bytes,
+    pub is_deleted: bool,
+    pub written_at: usize,
 }
 
 pub struct Entry {
@@ -102,6 +110,28 @@ impl UndoLog {
 
     pub fn pop(&mut self) -> Option<Entry> {
         self.entries.pop().inspect(|entry| self.size_bytes -= entry.measure_bytes())
+    }
+
+    pub fn list_marks(&self) -> impl Iterator<Item = usize> {
+        self.marks.iter().filter_map(Weak::upgrade).map(|mark| *mark)
+    }
+
+    /// Returns the replaced images of each row that a rollback can return to, oldest first.
+    pub fn collect_replaced(&mut self) -> BTreeMap<(TableId, Slot), Vec<Image>> {
+        self.compact();
+        let mut images = BTreeMap::<_, Vec<_>>::new();
+        for entry in &self.entries {
+            if let Undo::Replaced { slot, ref row, is_deleted, written_at } = entry.undo {
+                images.entry((entry.table, slot)).or_default().push(Image { row: row.clone(), is_deleted, written_at });
+            }
+        }
+        images
+    }
+
+    /// Removes all entries. The marks and positions stay.
+    pub fn take_entries(&mut self) -> Vec<Entry> {
+        (self.size_bytes, self.replaced_bytes) = (0, 0);
+        std::mem::take(&mut self.entries)
     }
 
     fn compact(&mut self) {

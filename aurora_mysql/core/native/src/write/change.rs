@@ -24,17 +24,13 @@ impl<'a> Writer<'a> {
         }
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);
-        let current = self.find_current(&key, row);
+        let current = self.find_current(&key, row)?;
         Ok(current.filter(|_| !self.plan.rules.has_repeated_rows || self.progress.visited.insert(key)))
     }
 
     /// Returns the transaction's version of the locked row with this key, or `None` if the transaction has removed it.
-    fn find_current(&self, key: &[u8], row: Row<'a>) -> Option<Row<'a>> {
-        let transaction = self.context.transaction();
-        match transaction.writes.get(self.table.identity.id).and_then(|writes| writes.get(key)) {
-            Some(change) => change.after().map(|data| self.state.decode(self.arena.alloc_slice_copy(data))),
-            None => Some(row),
-        }
+    fn find_current(&mut self, key: &[u8], row: Row<'a>) -> Outcome<Option<Row<'a>>> {
+        Ok(self.find_own(key)?.unwrap_or(Some(row)))
     }
 
     /// Reads a locked row again. A trigger or a stored function, which only Python runs, may have changed its parent.
@@ -44,7 +40,7 @@ impl<'a> Writer<'a> {
             return Ok(Some(row));
         }
         let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);
-        Ok(self.find_current(&key, row))
+        self.find_current(&key, row)
     }
 
     /// Returns the row as it is stored, unless it is skipped.

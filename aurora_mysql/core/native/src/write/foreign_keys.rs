@@ -10,6 +10,7 @@ use crate::exec::locking::name_row;
 use crate::ids::TableId;
 use crate::key;
 use crate::locks::mode::Mode;
+use crate::locks::name::{Kind, Name};
 use crate::value::{Value, encode_values};
 
 const MAX_CASCADE_DEPTH: usize = 15;
@@ -126,8 +127,10 @@ impl<'a> Writer<'a> {
             match self.context.find_incoming(parent.id, &index, &range, name) {
                 Ok(None) => return Ok(()),
                 Ok(Some(name)) => return self.lock(parent.id, &name, Mode::KeyShare).await.map(|_| ()),
-                Err(reason) => {
-                    _ = self.ask(("expand_others", reason), self.table, &[to_value(parent.id.0)], &[]).await?
+                Err(Declined::BulkRows) => _ = self.ask(("pause", Declined::BulkRows), self.table, &[], &[]).await?,
+                // The other transaction's spill file has failed, so this one waits for all of its rows.
+                Err(_) => {
+                    return self.wait(self.context.lock(&Name::of_table(Kind::Table, parent.id), Mode::Shared)).await;
                 }
             }
         }

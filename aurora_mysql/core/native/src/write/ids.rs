@@ -7,6 +7,8 @@ use crate::value::Value;
 
 /// The most values that are reserved at a time if the number of rows is unknown.
 const MAX_RESERVED_IDS: u64 = 65_536;
+/// A statement asks Python for one hidden key at a time, and for one more after each so many rows.
+const ROWS_PER_RESERVED_KEY: u64 = 16;
 /// Python chooses the hidden keys of a table whose counter has reached this. `engine/auto_increment.py` explains why.
 const HIGH_COUNTER: u64 = 7 << 60;
 /// MySQL refuses a DOUBLE id from 2^63 on, but earlier releases accepted those below this.
@@ -98,7 +100,14 @@ impl<'a> Writer<'a> {
         let key = table.auto_increment.is_none().then(|| self.context.generate_ids(table.identity.id, 1, false));
         match key.flatten().filter(|&key| key < HIGH_COUNTER) {
             Some(key) => Ok(to_value(key)),
-            None => self.ask_for_id("generate_hidden_keys", 1).await,
+            None => {
+                if self.progress.hidden_keys.is_empty() {
+                    let count = (self.progress.rows / ROWS_PER_RESERVED_KEY).clamp(1, MAX_RESERVED_IDS);
+                    let first = read_id(self.ask_for_id("generate_hidden_keys", count).await?);
+                    self.progress.hidden_keys = first..first + i128::from(count);
+                }
+                Ok(self.progress.hidden_keys.next().map_or(Value::Null, Value::Int))
+            }
         }
     }
 }

@@ -44,7 +44,7 @@ impl<'a> Writer<'a> {
         self.pace().await?;
         self.progress.rows += 1;
         let (table, rules) = (self.table, &self.plan.rules);
-        // A schema change or a bulk insert that has locked the table relies on its counter standing still.
+        // A schema change that has locked the table relies on its counter standing still.
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         let row = self.state.decode_mut(&table.initial);
         let has_trigger = self.has_trigger(Timing::Before, Event::Insert);

@@ -2,10 +2,12 @@
 //!
 //! A row that is read after its lock was granted stays as it is. Everything else that is read may be outdated.
 
+use bumpalo::Bump;
+
 use super::description::{Identity, Key, Lookup, Table, Unique};
 use super::{Outcome, Stop, Writer, to_value};
 use crate::context::{Attempt, Declined};
-use crate::exec::machine::Execution;
+use crate::exec::machine::{Execution, State};
 use crate::exec::plan::Index;
 use crate::exec::ranges::make_prefix_range;
 use crate::exec::{MAX_WORK, Row};
@@ -16,6 +18,7 @@ use crate::locks::gaps::Insertion;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::store::scan::KeyRange;
+use crate::transaction::SLICE;
 use crate::transaction::context::Grant;
 use crate::transaction::key_changes::KeyChange;
 use crate::transaction::write_set::RowChange;
@@ -125,8 +128,26 @@ impl<'a> Writer<'a> {
         self.state.max_work = self.state.work + MAX_WORK;
         let mut execution =
             Execution { state: &mut self.state, flags: self.context.flags, context: Some(self.context) };
-        let rows = execution.fetch(&snapshot, index, range, usize::MAX, false)?;
+        let rows = execution.fetch_equal(&snapshot, index, range)?;
         Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.state.decode(row.data))))
+    }
+
+    /// Indexes a slice of a large transaction's rows, in an arena of its own. Returns false if more remain.
+    fn try_index_own_rows(&self, owner: &Table, index: &Index) -> bool {
+        let is_large = self.context.transaction().writes.get(index.table).is_some_and(|it| it.count_rows() > SLICE);
+        let Some(Ok(snapshot)) = is_large.then(|| self.context.read_latest(index.table)) else { return true };
+        let arena = Bump::new();
+        let mut state = State::new(&owner.keys, &arena, &[], Vec::new());
+        let mut execution = Execution { state: &mut state, flags: self.context.flags, context: Some(self.context) };
+        !matches!(execution.update_own_index(&snapshot, index), Err(Declined::ManyRows))
+    }
+
+    /// Returns the row of the statement's table with a stored key, if the transaction has written or deleted it.
+    pub(super) fn find_own(&mut self, key: &[u8]) -> Outcome<Option<Option<Row<'a>>>> {
+        let transaction = self.context.transaction();
+        let change = transaction.writes.get(self.table.identity.id).map_or(Ok(None), |writes| writes.get(key));
+        let change = self.check_spill(change)?;
+        Ok(change.map(|change| change.after().map(|data| self.state.decode(self.arena.alloc_slice_copy(data)))))
     }
 
     /// Returns the newest rows of `table` that may have the stored `values`.
@@ -138,6 +159,9 @@ impl<'a> Writer<'a> {
         values: Row<'a>,
     ) -> Outcome<&'a [Row<'a>]> {
         self.open(table, None).await?;
+        while lookup.index.as_ref().is_some_and(|index| !self.try_index_own_rows(owner, index)) {
+            self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
+        }
         (self.state.program, self.state.max_work) = (&owner.keys, usize::MAX);
         let found = lookup.index.as_ref().ok_or(Declined::Index).and_then(|index| {
             let normalized = index.parts.iter().zip(values).map(|(part, &value)| self.state.normalize(part, value));
@@ -146,12 +170,15 @@ impl<'a> Writer<'a> {
         });
         match found {
             Ok(rows) => Ok(rows),
-            Err(reason) => self.ask(("find", reason), owner, &[to_value(lookup.call)], &[values]).await,
+            Err(reason) => self.ask(("find", reason), owner, &[to_value(lookup.call), to_value(table.0)], &[values]).await,
         }
     }
 
     /// Returns the newest row with a normalized primary key.
     pub(super) async fn find_by_key(&mut self, identity: &Identity, key: Row<'a>) -> Outcome<Option<Row<'a>>> {
+        if self.progress.has_empty_table && identity.id == self.table.identity.id {
+            return Ok(self.find_own(&encode_identity(identity, key))?.flatten());
+        }
         let index = Index { table: identity.id, number: 0, parts: Vec::new(), is_whole_key: true };
         let rows = match self.fetch(&index, &KeyRange::Point(encode_identity(identity, key))) {
             Ok(rows) => rows,
@@ -202,9 +229,11 @@ impl<'a> Writer<'a> {
             return Ok(None);
         }
         let value = (values, self.normalize(table, &unique.key, values).await?);
+        if !self.lock_table(id, Mode::Exclusive).await? {
+            return self.find_unique(table, unique, value).await;
+        }
         let name = name_values(table, unique, value.1);
-        let needs_locks = self.lock_table(id, Mode::Exclusive).await?;
-        let grant = if needs_locks { self.context.try_lock(&name, Mode::Exclusive) } else { Grant::Held };
+        let grant = self.context.try_lock(&name, Mode::Exclusive);
         let is_taken = grant == Grant::Busy && is_shared && self.find_unique(table, unique, value).await?.is_some();
         if grant == Grant::Busy {
             self.wait(self.context.lock(&name, if is_taken { Mode::Shared } else { Mode::Exclusive })).await?;
@@ -248,23 +277,32 @@ impl<'a> Writer<'a> {
     ) -> Outcome<Option<Insertion>> {
         let (id, row) = (table.identity.id, new.or(old).ok_or(Stop::Declined(Declined::Value))?);
         let key = self.identify(table, &table.identity.key, row).await?;
-        if old.is_some() && self.exchange.is_some() && id < TableId::FIRST_TEMPORARY && !self.is_loaded(table) {
-            self.ask(("require_single_row", Declined::NotInRowStore), table, &[], &[key]).await?;
+        if old.is_some() && self.exchange.is_some() && id < TableId::FIRST_TEMPORARY {
+            self.require_single_row(table, key).await?;
         }
-        if self.context.exceeds_size_limit() {
-            self.ask(("check_size", Declined::LargeTransaction), self.table, &[], &[]).await?;
+        if self.context.must_spill() {
+            self.ask(("spill", Declined::LargeTransaction), self.table, &[], &[]).await?;
         }
-        let enters_indexes = new.is_some_and(|new| old.is_none_or(|old| changes_indexes(table, old, new)));
+        // The owner of a gap has a lock on the table too.
+        let may_meet_gaps = !self.context.has_whole_table(id)
+            && new.is_some_and(|new| old.is_none_or(|old| changes_indexes(table, old, new)));
         let (before, is_deleted) = (old.map(|old| encode_values(old).into()), new.is_none());
         let row = before.clone().filter(|_| is_deleted).unwrap_or_else(|| encode_values(row).into());
         let (key, change) = (encode_identity(&table.identity, key), RowChange { before, row, is_deleted });
         self.state.work += change.row.len() / crate::exec::BYTES_PER_WORK;
-        loop {
-            match self.context.write(id, &key, &change, enters_indexes) {
-                Ok(blocked) => return Ok(blocked),
-                Err(reason) => _ = self.ask(("open", reason), self.table, &[to_value(id.0), Value::Null], &[]).await?,
-            }
+        self.check_spill(self.context.write(id, &key, change, may_meet_gaps))
+    }
+
+    /// Has Python refuse a key that an earlier release gave to several rows. The row store has no such table.
+    async fn require_single_row(&mut self, table: &Table, key: Row<'a>) -> Outcome {
+        let id = table.identity.id;
+        if !self.progress.without_duplicates.contains(&id)
+            && (self.is_loaded(table)
+                || self.ask_for_value("require_single_row", table, &[], &[key]).await? == Value::Int(0))
+        {
+            self.progress.without_duplicates.push(id);
         }
+        Ok(())
     }
 
     /// Replaces the locked row `old` with `new`, whose values are locked. Either may be absent.
@@ -284,9 +322,9 @@ impl<'a> Writer<'a> {
         while let Some(insertion) = self.try_write(table, old, new).await? {
             self.wait_for_gaps(insertion, &mut Claims::new()).await?;
         }
-        if moved.is_some() {
+        if let Some((position, change)) = moved {
             // The move follows the deletion of a row that had the new key.
-            self.context.transaction().writes.key_changes.extend(moved);
+            self.context.transaction().writes.add_key_change(position, change);
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
 
 mod change;
+mod conversion_cache;
 pub mod description;
 mod foreign_keys;
 mod ids;
@@ -115,6 +116,19 @@ impl<'a> Writer<'a> {
         Self { context, exchange, plan, table: &plan.table, literals, arena, state, progress }
     }
 
+    /// Exchanges the work since the last pause, so that it can pass from one writer of an operation to the next.
+    pub fn replace_work(&mut self, work: usize) -> usize {
+        std::mem::replace(&mut self.state.work, work)
+    }
+
+    /// Stops at an error of the spill file, which the event loop reports.
+    fn check_spill<T>(&mut self, outcome: std::io::Result<T>) -> Outcome<T> {
+        outcome.map_err(|error| {
+            self.progress.spill_error = Some(error);
+            Declined::LargeTransaction.into()
+        })
+    }
+
     /// Pauses until Python has answered. Without Python, declines for `reason`.
     async fn exchange(&mut self, reason: Declined, request: impl FnOnce() -> Request) -> Outcome<Answer> {
         let exchange = self.exchange.ok_or(reason)?;
@@ -170,6 +184,7 @@ impl<'a> Writer<'a> {
         self.state.work += ROW_WORK;
         if self.state.work > MAX_WORK {
             self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
+            self.context.forget_table_locks();
             self.state.work = 0;
         }
         Ok(())

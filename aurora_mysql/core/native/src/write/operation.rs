@@ -6,8 +6,6 @@ use super::keys::Claims;
 use super::{Input, Outcome, Writer};
 use crate::context::Declined;
 use crate::exec::Row;
-use crate::locks::mode::Mode;
-use crate::value::Value;
 
 /// The first four take the input rows of the plan. The others take stored rows, unless they say otherwise.
 #[derive(Clone, Copy, serde::Deserialize)]
@@ -31,10 +29,6 @@ pub enum Operation {
     RequireParents,
     /// Takes the number of a unique index, 1 for a shared lock, and a row. Returns the row that has the same values.
     Claim,
-    /// Takes a count, and returns one row with so many ids.
-    GenerateIds,
-    /// Takes an id that a bulk insert has stored.
-    SkipPast,
 }
 
 impl Operation {
@@ -65,15 +59,6 @@ impl<'a> Writer<'a> {
                 let (unique, is_shared) = (&table.unique[read_id(*number) as usize], read_id(*is_shared) == 1);
                 return self.claim(table, unique, self.pick_key(&unique.key, row), is_shared, &mut Claims::new()).await;
             }
-            Operation::GenerateIds => {
-                self.lock_table(table.identity.id, Mode::Exclusive).await?;
-                let ids = self.arena.alloc_slice_fill_copy(read_id(row[0]) as usize, Value::Null);
-                for id in ids.iter_mut() {
-                    *id = Value::Int(self.generate_id().await?);
-                }
-                return Ok(Some(ids));
-            }
-            Operation::SkipPast => self.skip_past(read_id(row[0])).await?,
         }
         Ok(None)
     }

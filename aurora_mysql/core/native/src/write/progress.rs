@@ -1,7 +1,9 @@
 //! What the operations of one statement share, and the result that the client gets.
 
 use std::collections::HashSet;
+use std::ops::Range;
 
+use super::conversion_cache::ConversionCache;
 use crate::context::Written;
 use crate::ids::TableId;
 use crate::locks::mode::Mode;
@@ -27,6 +29,15 @@ pub struct Progress {
     pub(super) opened: Vec<(TableId, Option<Mode>)>,
     /// The keys of the rows that a join has led to.
     pub(super) visited: HashSet<Vec<u8>>,
+    /// The tables that are known to have no two rows with one key.
+    pub(super) without_duplicates: Vec<TableId>,
+    /// The statement's table is a temporary one without committed rows.
+    pub has_empty_table: bool,
+    pub(super) hidden_keys: Range<i128>,
+    pub(super) conversions: ConversionCache,
+    /// The session records no further notes, so a value whose only effect is a note doesn't need Python.
+    pub(super) drops_notes: bool,
+    pub spill_error: Option<std::io::Error>,
 }
 
 /// The AUTO_INCREMENT values that a statement has reserved and not used: from `next` to before `end`.

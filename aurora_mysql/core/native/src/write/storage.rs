@@ -4,13 +4,13 @@ use bumpalo::Bump;
 use serde::Deserialize;
 
 use crate::collation::{has_only_bytes_up_to, trim_spaces};
-use crate::exec::decimal::{Decimal, to_double};
+use crate::exec::decimal::{Decimal, Rounding, to_double};
 use crate::exec::functions::Zone;
 use crate::exec::functions::strings::count_chars;
-use crate::exec::temporal::{SECOND_US, to_date, to_microseconds, truncate};
+use crate::exec::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
 use crate::geometry;
 use crate::inverted::elements::ElementType;
-use crate::value::Value;
+use crate::value::{DAY_US, Value};
 
 #[derive(Deserialize)]
 pub enum Storage {
@@ -43,6 +43,8 @@ pub enum Storage {
     },
     Enum(Vec<String>),
     Date,
+    /// The number of fractional digits.
+    Time(u32),
     DateTime {
         digits: u32,
         rounds: bool,
@@ -51,11 +53,28 @@ pub enum Storage {
     Other,
 }
 
+/// Returns whether a text is a number without a sign, exactly as a column of up to 38 digits stores it.
+fn is_stored_decimal(text: &[u8], precision: usize, scale: usize) -> bool {
+    let Some((whole, [b'.', fraction @ ..])) = text.split_at_checked(text.len().wrapping_sub(scale + 1)) else {
+        return false;
+    };
+    let fits = scale > 0 && (whole.len() + scale..=38).contains(&precision);
+    fits && matches!(whole, [_] | [b'1'..=b'9', ..]) && whole.iter().chain(fraction).all(u8::is_ascii_digit)
+}
+
 impl Storage {
     /// Returns the stored form of the current time.
     pub fn convert_clock(&self, utc_us: i64, zone: &Zone) -> Option<Value<'static>> {
         let &Self::DateTime { digits, is_timestamp, .. } = self else { return None };
         Some(Value::DateTime(truncate(utc_us + if is_timestamp { 0 } else { zone.find_offset_us(utc_us)? }, digits)))
+    }
+
+    /// Rounds a number that fits a DECIMAL column. MySQL adds a note for that, unless the number is a double.
+    pub fn round_decimal<'a>(&self, value: Value, arena: &'a Bump) -> Option<Value<'a>> {
+        let &Self::Decimal { precision, scale, is_unsigned } = self else { return None };
+        let exact = Decimal::from_number(value).filter(|exact| !is_unsigned || exact.units >= 0)?;
+        let number = exact.round(scale, Rounding::Nearest)?;
+        (number.units.unsigned_abs() < 10u128.checked_pow(precision)?).then(|| number.to_value(arena))?
     }
 
     /// Returns the stored form of a value that is not NULL. `is_json` says that it is a normalized document.
@@ -72,6 +91,25 @@ impl Storage {
             (&Self::Bit(bits), Value::Int(number)) => (0..1 << bits).contains(&number).then_some(value),
             (Self::Float, _) => {
                 to_double(value).filter(|it| it.abs() < f32::MAX.into()).map(|it| Value::Float((it as f32).into()))
+            }
+            (Self::Bit(_), Value::Bytes(data)) if data.len() <= 8 => {
+                let number = data.iter().fold(0, |number, &byte| number << 8 | i128::from(byte));
+                self.convert(Value::Int(number), false, zone, arena)
+            }
+            (&Self::Int { min, max }, Value::Int(number)) => (min..=max).contains(&number).then_some(value),
+            (Self::Int { .. }, Value::Float(number)) if number.is_finite() => {
+                self.convert(Value::Int(number.round_ties_even() as i128), false, zone, arena)
+            }
+            (&Self::Int { min, max }, Value::Decimal(_)) => {
+                let exact = Decimal::from_value(value).filter(|exact| min < 0 || exact.units >= 0)?;
+                let number = exact.round(0, Rounding::Nearest)?.units;
+                (min..=max).contains(&number).then_some(Value::Int(number))
+            }
+            (Self::Decimal { .. }, Value::Float(_)) => self.round_decimal(value, arena),
+            (&Self::Decimal { precision, scale, .. }, Value::Decimal(text) | Value::Text(text))
+                if is_stored_decimal(text, precision as usize, scale as usize) =>
+            {
+                Some(Value::Decimal(text))
             }
             (&Self::Int { min, max }, _) => {
                 let number = Decimal::from_value(value)?.rescale(0)?.units;
@@ -92,7 +130,7 @@ impl Storage {
             (&Self::Text { max_length, counts_chars, trims, max_byte }, Value::Text(text)) => {
                 let text = if trims { trim_spaces(text) } else { text };
                 let fits = text.len() <= max_length || (counts_chars && count_chars(text) <= max_length);
-                (fits && has_only_bytes_up_to(text, max_byte) && str::from_utf8(text).is_ok())
+                (fits && has_only_bytes_up_to(text, max_byte) && (text.is_ascii() || str::from_utf8(text).is_ok()))
                     .then_some(Value::Text(text))
             }
             (Self::Bytes { .. }, Value::Text(text)) if str::from_utf8(text).is_err() => None,
@@ -101,6 +139,10 @@ impl Storage {
             }
             (Self::Enum(members), Value::Text(text)) => {
                 members.iter().any(|member| member.as_bytes() == text).then_some(value)
+            }
+            (Self::Time(_), Value::Text(text)) => self.convert(Value::Time(parse_time(text)?), false, zone, arena),
+            (&Self::Time(digits), Value::Time(time_us)) => {
+                ((0..DAY_US).contains(&time_us) && truncate(time_us, digits) == time_us).then_some(value)
             }
             (Self::Date, _) => to_date(value),
             (&Self::DateTime { digits, rounds, is_timestamp }, _) => {

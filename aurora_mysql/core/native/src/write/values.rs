@@ -99,7 +99,9 @@ impl<'a> Writer<'a> {
                 None if is_default(source, input) => row[position],
                 None => {
                     let place = [call as u64, input.number as u64, position as u64, self.progress.rows].map(to_value);
-                    self.ask_for_value("store", table, &place, &[row]).await?
+                    // The class of a computed value may have a meaning that the core doesn't see.
+                    let value = value.filter(|it| !matches!((source, it), (Source::Computed(_), Value::Text(_))));
+                    self.store_unusual(position, value, &place, row).await?
                 }
             };
             let is_numbered = event == Event::Insert && table.auto_increment.is_some_and(|(at, _)| at == position);
@@ -108,6 +110,35 @@ impl<'a> Writer<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the stored form of an assignment that `convert` has declined. Without a `value`, Python computes it too.
+    async fn store_unusual(
+        &mut self,
+        position: usize,
+        value: Option<Value<'a>>,
+        place: &[Value<'_>],
+        row: &[Value<'a>],
+    ) -> Outcome<Value<'a>> {
+        if let Some(value) = value {
+            let storage = &self.table.columns[position].storage;
+            if self.progress.drops_notes
+                && let Some(rounded) = contain(|| storage.round_decimal(value, self.arena))?
+            {
+                return Ok(rounded);
+            }
+            if let Some(stored) = self.progress.conversions.get(position, value) {
+                return Ok(self.state.decode(self.arena.alloc_slice_copy(stored))[0]);
+            }
+        }
+        let &[stored, is_reusable, drops_notes] = self.ask_for_row("store", self.table, place, &[row]).await? else {
+            return Err(Declined::Value.into());
+        };
+        self.progress.drops_notes = drops_notes == Value::Int(1);
+        if let (Some(value), Value::Int(1)) = (value, is_reusable) {
+            self.progress.conversions.add(position, value, stored);
+        }
+        Ok(stored)
     }
 
     pub(super) async fn replace_null(&mut self, position: usize) -> Outcome<Value<'a>> {

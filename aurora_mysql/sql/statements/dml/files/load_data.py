@@ -14,9 +14,9 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
-from aurora_mysql.core._native import TextRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.privileges import LOAD_S3_ROLE
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
@@ -31,8 +31,6 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import LocalInfile, Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated, try_build_columns
-from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter
 from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader
 from aurora_mysql.sql.statements.dml.files.delimiters_clause import parse_charset, parse_delimiters
 from aurora_mysql.sql.statements.dml.files.s3.requests import S3Requests
@@ -41,12 +39,12 @@ from aurora_mysql.sql.statements.dml.files.secure_file_priv import resolve_input
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, evaluate_all_in_duckdb
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
-from aurora_mysql.sql.statements.row_writer.row_inserter import BATCH_ROWS
+from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, get_implicit_value
 
 #: Read size for a file on the server.
 _CHUNK_BYTES = 1 << 20
-#: Bytes of input per vectorized insert.
+#: This much input is split into lines at a time.
 _BLOCK_BYTES = 4 << 20
 #: A longer block is split into lines in a thread.
 _MAX_INLINE_BYTES = 128 << 10
@@ -242,7 +240,7 @@ class _Loader:
         target = WritePlan(
             plan.writer, [*columns, *self.assigned], replace=load.replace, ignore=load.ignore, inserts=True
         )
-        self.inserter = ColumnInserter(target, ctx, tx, several=True)
+        self.inserter = RowInserter(target, ctx, tx, several=True)
         self.field_positions = [i for i, f in enumerate(fields) if isinstance(f, Column) and f not in self.assigned]
         self.field_columns = columns
         #: True if the fields map one-to-one to columns, with no variables and no SET clause.
@@ -253,8 +251,10 @@ class _Loader:
         self.expressions = plan.expressions
         self.begin_file()
         self.pending: list[list[Any]] = []
-        self.lines_read = 0
-        self.loads_columns = self.is_direct and load.codec == "utf-8" and self.inserter.can_vectorize
+        self.lines_read = self.pending_bytes = 0
+        #: Regular lines reach the row writer without becoming Python values.
+        self.encodes_lines = self.is_direct and load.codec == "utf-8"
+        self.field_rules = [(at in self.binary, at not in dict(self.not_null)) for at in range(self.width)]
         self.block = bytearray()
 
     def begin_file(self) -> None:
@@ -283,7 +283,7 @@ class _Loader:
         self.block += data or b""
         # An incomplete line is read again with each block, so the blocks grow with it.
         is_full = len(self.block) >= _BLOCK_BYTES
-        if data is None or is_full or (not self.loads_columns and len(self.block) > len(self.reader.incomplete_line)):
+        if data is None or is_full or (not self.encodes_lines and len(self.block) > len(self.reader.incomplete_line)):
             await self._load_block(is_last=data is None)
         if data is not None:
             return None
@@ -295,27 +295,27 @@ class _Loader:
         return Ok(result.affected_rows, result.insert_id, info, min(warnings, 65535))
 
     async def _load_block(self, *, is_last: bool) -> None:
-        """Insert the complete lines as columns if possible, and otherwise in full batches of rows."""
+        """Insert the complete lines in batches."""
         block, self.block = self.block, bytearray()
         read = partial(self.reader.read, block, is_last=is_last)
         is_short = len(block) + len(self.reader.incomplete_line) <= _MAX_INLINE_BYTES
         lines = read() if is_short else await asyncio.to_thread(read)
-        if lines and self.loads_columns and await self._try_insert_columns(lines):
-            self.lines_read += len(lines)
-            return
         # The first slice completes the pending batch.
         for start in range(-len(self.pending), len(lines), BATCH_ROWS):
-            self.pending += lines.list_lines(max(start, 0), start + BATCH_ROWS, self.reader.errors)
+            stop = start + BATCH_ROWS
+            if self.encodes_lines and start >= 0 and (rows := lines.encode(start, stop, self.field_rules)):
+                self.lines_read += len(rows)
+                await self.inserter.insert_rows(rows)
+                continue
+            self.pending += lines.list_lines(max(start, 0), stop, self.reader.errors)
             if len(self.pending) == BATCH_ROWS:
                 await self._insert_pending()
-
-    async def _try_insert_columns(self, lines: TextRows) -> bool:
-        await self._insert_pending()
-        columns = await asyncio.to_thread(try_build_columns, lines, [at in self.binary for at in range(self.width)])
-        return columns is not None and await self.inserter.try_insert_columns(columns[0])
+        self.pending_bytes = self.pending_bytes + len(block) if self.pending else 0
+        if self.pending_bytes >= _BLOCK_BYTES:
+            await self._insert_pending()
 
     async def _insert_pending(self) -> None:
-        batch, self.pending = self.pending, []
+        batch, self.pending, self.pending_bytes = self.pending, [], 0
         if not batch:
             return
         time_slice, lines = TimeSlice(self.ctx), list[list[Any]]()
@@ -327,8 +327,7 @@ class _Loader:
             await self.inserter.insert_rows(lines)
         elif self.expressions:
             columns = await self._apply_set_clause(lines)
-            if not await self.inserter.try_insert_columns(columns):
-                await self.inserter.insert_rows(list(zip(*columns, strict=True)))
+            await self.inserter.insert_rows(list(zip(*columns, strict=True)))
         else:
             await self.inserter.insert_rows([[row[index] for index in self.field_positions] for row in lines])
 
@@ -371,7 +370,7 @@ class _Loader:
         else:
             computed = [await expression.evaluate_many(input_rows, self.ctx, self.tx) for expression in expressions]
         for expression in self.expressions:
-            columns.append(Repeated(DEFAULT, len(lines)) if expression is None else computed.pop(0))
+            columns.append([DEFAULT] * len(lines) if expression is None else computed.pop(0))
         return columns
 
     def _build_input_row(self, row: list[Any], number: int) -> tuple[Value, ...]:

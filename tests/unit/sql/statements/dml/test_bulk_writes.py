@@ -1,30 +1,23 @@
-"""Test that bulk UPDATE, DELETE, upsert and REPLACE give the same results as the row path."""
+"""Test that bulk UPDATE, DELETE, upsert and REPLACE give the same results as small ones."""
 
 from __future__ import annotations
 
 import asyncio
 import random
-from collections import Counter
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.columnstore.table_sizes import TableSizes
-from aurora_mysql.engine.transaction import bulk_rows
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor import executor
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
-from aurora_mysql.sql.statements.dml.bulk import constraints, insert
-from aurora_mysql.sql.statements.row_writer import locked_rows
 from tests.support.engine_world import until
 from tests.support.exhaustive import mark_seeds
+from tests.support.large_writes import treat_writes_as_large
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
 
@@ -133,50 +126,21 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
     return found
 
 
-@pytest.fixture
-def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
-    """Return a function that forces the bulk path for small statements and returns its usage counters."""
-
-    async def many(*_: object) -> int:
-        return 1_000_000
-
-    def switch() -> Counter[str]:
-        used: Counter[str] = Counter()
-        for name in ("change_columns", "delete_columns", "insert_columns"):
-
-            def counted(*arguments: Any, name: str = name, real: Any = getattr(bulk_rows, name)) -> None:
-                used[name] += 1
-                real(*arguments)
-
-            monkeypatch.setattr(constraints, name, counted)
-            if name != "delete_columns":
-                monkeypatch.setattr(insert, name, counted)
-        monkeypatch.setattr(TableSizes, "rows", many)
-        monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
-        monkeypatch.setattr(insert, "BULK_ROW_THRESHOLDS", (1, 1))
-        monkeypatch.setattr(executor, "LONGEST_CHARS", 40)
-        monkeypatch.setattr(executor, "cut", lambda _: None)
-        monkeypatch.setattr(PlanContext, "uses_row_store", False)
-        return used
-
-    return switch
-
-
 @pytest.mark.parametrize("seed", mark_seeds(range(6), default=(0, 1)))
-def test_bulk_path_matches_row_path(seed: int, tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
+def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -> None:
     by_rows = with_session(tmp_path / "rows", partial(run_random_script, seed))
-    used = as_columns()
+    used = treat_writes_as_large(monkeypatch)
     by_columns = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for rows, columns in zip(by_rows, by_columns, strict=True):
         assert columns == rows
-    assert used
+    assert used["insert"] and used["update"] and used["spill"]
 
 
-def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
+def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, monkeypatch) -> None:
     """Otherwise a session that inserts the same key explicitly would create a duplicate row."""
 
     async def work(schema: SchemaSession) -> None:
-        used = as_columns()
+        used = treat_writes_as_large(monkeypatch)
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
         runs = Executor(schema.services)
         variables = {"innodb_lock_wait_timeout": 0.05}
@@ -189,7 +153,7 @@ def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, as_columns: 
         await run(one, TABLES[2])
         await run(one, "BEGIN")
         upsert = "INSERT INTO member (code, n) VALUES ('a', 1), ('b', 2) ON DUPLICATE KEY UPDATE n = "
-        assert (await run(one, upsert + "VALUES(n)")).insert_id == 1 and used["insert_columns"]
+        assert (await run(one, upsert + "VALUES(n)")).insert_id == 1 and used["insert"]
         with pytest.raises(MySQLError) as caught:
             await run(other, "INSERT INTO member (id, code) VALUES (2, 'c')")
         assert caught.value.errno == 1205
@@ -203,13 +167,11 @@ def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, as_columns: 
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_concurrently_changed_rows_are_rechecked(
-    level: str, tmp_path: Path, as_columns: Callable[[], Counter[str]]
-) -> None:
+def test_concurrently_changed_rows_are_rechecked(level: str, tmp_path: Path, monkeypatch) -> None:
     """After a lock wait, the condition is evaluated on the current row versions."""
 
     async def work(schema: SchemaSession) -> None:
-        used = as_columns()
+        used = treat_writes_as_large(monkeypatch)
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
         runs = Executor(schema.services)
         one, many = (SessionContext(n, schema.ctx.user, database="d") for n in (2, 3))
@@ -233,7 +195,7 @@ def test_concurrently_changed_rows_are_rechecked(
             await run_sql(one, "COMMIT")
             assert await waiting == 4
             assert await run_sql(one, "SELECT * FROM t ORDER BY id") == expected
-        assert used["change_columns"] and used["delete_columns"]
+        assert used["update"] and used["delete"]
 
     with_session(tmp_path, work)
 

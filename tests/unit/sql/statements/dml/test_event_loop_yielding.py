@@ -5,16 +5,14 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
-import pyarrow as pa
 import pytest
 
 from aurora_mysql.engine.columnstore import applier
 from aurora_mysql.engine.rows import changes, temporary_tables
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
-from aurora_mysql.sql.statements.dml.bulk import insert
 from aurora_mysql.sql.statements.row_writer import locked_rows
 from tests.support.schema_session import SchemaSession, with_session
 
@@ -32,10 +30,6 @@ ROWS = 4000
     ],
 )
 def test_long_write_yields_to_event_loop(statement: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(
-        insert, "BULK_ROW_THRESHOLDS", (ROWS + 1, ROWS + 1)
-    )  # use the row path; the bulk path is too fast
-
     async def work(session: SchemaSession) -> None:
         ctx, loop = session.ctx, asyncio.get_running_loop()
         session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
@@ -91,18 +85,17 @@ def test_commit_to_a_temporary_table_yields_to_event_loop(tmp_path: Path) -> Non
     with_session(tmp_path, work)
 
 
-def test_keys_of_a_columnar_result_are_built_and_locked_in_parts(tmp_path: Path, monkeypatch) -> None:
+def test_keys_of_a_large_result_are_built_and_locked_in_parts(tmp_path: Path, monkeypatch) -> None:
     sizes, lock_keys = [], locked_rows.lock_keys
-    monkeypatch.setattr(locked_rows, "lock_keys", lambda *args: sizes.append(len(args[2])) or lock_keys(*args))
+    monkeypatch.setattr(locked_rows, "lock_keys", lambda *args, **_: sizes.append(len(args[2])) or lock_keys(*args))
 
     async def work(session: SchemaSession) -> None:
         await session.run("CREATE TABLE t (id INT PRIMARY KEY)")
         table, tx = session.engine.catalog.tables["d", "t"], session.engine.begin(session.ctx)
-        rows = ColumnRows(pa.table({"id": [*range(5000), None]}))
-        assert not await locked_rows.lock_columns(table, rows[:4500], tx)
-        assert not await locked_rows.lock_columns(table, rows, tx)
-        assert await locked_rows.lock_columns(table, rows, tx)
-        assert sizes == [2000, 2000, 500, 1000]
+        rows, target = [(key,) for key in (*range(4999), None)], Target(table, "t", 0, [0])
+        were_locked = [await locked_rows._lock_all(target, some, tx, "X") for some in (rows[:4500], rows, rows)]
+        assert were_locked == [False, False, True]
+        assert sizes == [2000, 2000, 500, *[2000, 2000, 999] * 2]
 
     with_session(tmp_path, work)
 

@@ -11,16 +11,12 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import LocalInfile, ResultSet
-from aurora_mysql.sql.statements.dml.bulk import insert
 from aurora_mysql.sql.statements.dml.files import load_data
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
 
 
-@pytest.mark.parametrize("by_columns", [False, True])
-def test_set_clause_computes_column_values(by_columns: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    if by_columns:
-        monkeypatch.setattr(insert, "BULK_ROW_THRESHOLDS", (1, 1))
+def test_set_clause_computes_column_values(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load_data, "BATCH_ROWS", 4)
 
     async def work(schema: SchemaSession) -> None:

@@ -118,8 +118,8 @@ def test_a_uuid_is_new_for_each_row(tmp_path: Path) -> None:
     async def work(q: QuerySession) -> None:
         sql = "SELECT UUID()"
         expression = RowExpression(parse(sql).expressions[0], q.engine.catalog.tables["d", "t"], q.context(sql))
-        assert expression.constant is not None
-        found = {expression.constant((), (), q.ctx) for _ in range(10)}
+        assert expression.fast is not None
+        found = {expression.fast((), (), q.ctx) for _ in range(10)}
         assert len(found) == 10
         assert all(re.fullmatch(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", str(text)) for text in found)
 

@@ -6,7 +6,6 @@ import random
 
 import pytest
 
-from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 from aurora_mysql.sql.statements.dml.files.delimited import Delimiters, LineReader, LineWriter
 
 TAB = Delimiters()
@@ -46,10 +45,10 @@ def read_lines(delimiters: Delimiters, *blocks: bytes, codec: str = "utf-8", ski
     return [line for part in parts for line in part.list_lines(0, len(part), reader.errors)]
 
 
-def read_columns(delimiters: Delimiters, data: bytes, are_binary: list[bool]) -> list[list[object]] | None:
+def read_encoded(delimiters: Delimiters, data: bytes, are_binary: list[bool]) -> list[list[object]] | None:
     lines = LineReader(delimiters, "utf-8", 0, limit_chars=1000).read(data, is_last=True)
-    columns = try_build_columns(lines, are_binary)
-    return None if columns is None else [list(row) for row in zip(*(c.to_pylist() for c in columns[0]), strict=True)]
+    rows = lines.encode(0, len(lines), [(is_binary, True) for is_binary in are_binary])
+    return None if rows is None else list(map(list, rows))
 
 
 @pytest.mark.parametrize(("delimiters", "text", "rows"), CASES)
@@ -60,16 +59,16 @@ def test_rows_do_not_depend_on_chunk_size(delimiters, text, rows, size) -> None:
 
 
 @pytest.mark.parametrize(("delimiters", "text", "rows"), CASES)
-def test_lines_of_equal_width_become_columns(delimiters: Delimiters, text: str, rows: list[list[object]]) -> None:
-    expected = rows if all(len(row) == 2 for row in rows) else None
-    assert read_columns(delimiters, text.encode(), [False, False]) == expected
+def test_lines_of_equal_width_are_encoded(delimiters: Delimiters, text: str, rows: list[list[object]]) -> None:
+    expected = [row[:2] for row in rows] if all(len(row) == 2 or row[2:] == [""] for row in rows) else None
+    assert read_encoded(delimiters, text.encode(), [False, False]) == expected
 
 
-def test_only_binary_columns_hold_invalid_text() -> None:
+def test_invalid_text_is_encoded_as_bytes() -> None:
     data = b"\xff\\0\\\\n\\n\\\\\n\\N\n\\\\N\n"
-    assert read_columns(TAB, data, [True]) == [[b"\xff\0\\n\n\\"], [None], [b"\\N"]]
-    assert read_columns(TAB, data, [False]) is None
-    assert read_columns(TAB, b"\xc3\t\xa9\n", [False, False]) is None
+    assert read_encoded(TAB, data, [True]) == [[b"\xff\0\\n\n\\"], [None], [b"\\N"]]
+    assert read_encoded(TAB, data, [False]) == [[b"\xff\0\\n\n\\"], [None], ["\\N"]]
+    assert read_encoded(TAB, b"\xc3\t\xa9\n", [False, False]) == [[b"\xc3", b"\xa9"]]
 
 
 def test_second_byte_of_a_character_is_no_escape() -> None:
@@ -115,4 +114,4 @@ def test_random_rows_round_trip(delimiters: Delimiters) -> None:
     rows = [values[at : at + 2] for at in range(0, len(values), 2)]
     data = b"".join(map(writer.format_line, rows))
     assert read_lines(d, data) == rows
-    assert read_columns(d, data, [False, False]) == rows
+    assert read_encoded(d, data, [False, False]) == rows

@@ -11,8 +11,7 @@ from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.statements.dml.bulk.conversion import Repeated
-from aurora_mysql.sql.statements.dml.bulk.duckdb_expressions import are_identical, evaluate_columns
+from aurora_mysql.sql.statements.dml.duckdb_expressions import are_identical, evaluate_columns
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
@@ -37,7 +36,7 @@ class ValuesEvaluator:
         self._sources, self._params, self._step, self._plan_ctx = sources, params, step, plan_ctx
 
     async def evaluate(self, rows: range, ctx: SessionContext, tx: Transaction) -> list[Sequence[Value]] | None:
-        """Return a list or :class:`Repeated` per column, or None if a value gives an error or a warning."""
+        """Return a list per column, or None if a value gives an error or a warning."""
         warnings = len(ctx.warnings)
         result = await self._evaluate_all(rows, ctx, tx)
         if result is None or len(ctx.warnings) > warnings:
@@ -84,11 +83,11 @@ class ValuesEvaluator:
         if isinstance(source, int):
             return self._slice_literals(source, rows)
         if source is None:
-            return Repeated(DEFAULT, len(rows))
+            return [DEFAULT] * len(rows)
         compute = source.fast
         assert compute is not None
         if source.is_statement_constant and not source.literals:
-            return Repeated(compute((), (), ctx), len(rows))
+            return [compute((), (), ctx)] * len(rows)
         values: list[Any] = []
         for start in range(0, len(rows), _YIELD_CHECK_ROWS):
             if time_slice.is_over():

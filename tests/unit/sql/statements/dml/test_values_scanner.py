@@ -10,7 +10,6 @@ from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_rows
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import split
-from aurora_mysql.sql.statements.dml.bulk.conversion import try_build_columns
 
 
 def tokenize_rows(sql: str, width: int) -> list[list[str | None]]:
@@ -21,10 +20,10 @@ def tokenize_rows(sql: str, width: int) -> list[list[str | None]]:
 
 def scan_rows(sql: str) -> list[list[str | None]] | None:
     found = try_read_rows(sql, SqlMode(0))
-    if found is None or found.rows is None:
+    if found is None or found.rows is None or found.rows.has_expressions:
         return None
-    columns = try_build_columns(found.rows, [False] * found.rows.width)
-    return None if columns is None else [list(r) for r in zip(*(c.to_pylist() for c in columns[0]), strict=True)]
+    rows = found.rows.encode(0, len(found.rows), [(False, True)] * found.rows.width)
+    return [[None if value is None else str(value) for value in row] for row in rows]
 
 
 @pytest.mark.parametrize(
@@ -64,8 +63,6 @@ def test_simple_rows_match_tokenizer(sql: str) -> None:
         "INSERT INTO t VALUES (1,'a'),(2,'b') x ON DUPLICATE KEY UPDATE a = 1",
         "INSERT INTO t VALUES (1,'a'),(2,'b') AS n (x, y)",
         "INSERT INTO t VALUES (1,'a'); INSERT INTO t VALUES (2,'b')",
-        "INSERT INTO t VALUES (1,'a'),(2,_binary 'b')",
-        "INSERT INTO t VALUES (1,'a'),(2,0x41)",
         "INSERT INTO t VALUES (1,'a'),(2e3,'b')",
         "INSERT INTO t VALUES (1,'a'),(2,\"b\")",
         "INSERT INTO t VALUES (1,'a'),(2,'b' 'c')",

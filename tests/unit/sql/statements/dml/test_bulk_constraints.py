@@ -1,26 +1,21 @@
-"""Test that bulk UPDATE and DELETE enforce unique and foreign keys exactly as the row path does."""
+"""Test that bulk UPDATE and DELETE enforce unique and foreign keys exactly as small ones do."""
 
 from __future__ import annotations
 
 import random
-from collections import Counter
-from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.errors import MySQLError
-from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
-from aurora_mysql.sql.statements.dml.bulk.constraints import BulkConstraintChecker
-from aurora_mysql.sql.statements.row_writer import locked_rows
 from tests.support.exhaustive import mark_seeds
+from tests.support.large_writes import treat_writes_as_large
 from tests.support.outcomes import outcomes_of
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
@@ -104,47 +99,17 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
     return found
 
 
-def count_calls(used: Counter[str], name: str, real: Any) -> Any:
-    async def counted(*arguments: Any, **more: Any) -> Any:
-        done = await real(*arguments, **more)
-        used[f"{name} {done}"] += 1
-        return done
-
-    return counted
-
-
-@pytest.fixture
-def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
-    """Return a function that forces the bulk path for small statements and returns its usage counters."""
-
-    async def many(*_: object) -> int:
-        return 1_000_000
-
-    def switch() -> Counter[str]:
-        used: Counter[str] = Counter()
-        for name in ("change", "delete"):
-            monkeypatch.setattr(
-                BulkConstraintChecker, name, count_calls(used, name, getattr(BulkConstraintChecker, name))
-            )
-        monkeypatch.setattr(TableSizes, "rows", many)
-        monkeypatch.setattr(locked_rows, "COLUMNAR_THRESHOLD", 1)
-        monkeypatch.setattr(PlanContext, "uses_row_store", False)
-        return used
-
-    return switch
-
-
 @pytest.mark.parametrize("seed", mark_seeds(range(8), default=(0, 1, 2)))
-def test_bulk_path_matches_row_path(seed: int, tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
+def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -> None:
     by_rows = with_session(tmp_path / "rows", partial(run_random_script, seed))
-    used = as_columns()
+    used = treat_writes_as_large(monkeypatch)
     by_columns = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for rows, columns in zip(by_rows, by_columns, strict=True):
         assert columns == rows
-    assert used["change True"]
+    assert used["update"] and used["spill"]
 
 
-def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
+def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, monkeypatch) -> None:
     async def work(schema: SchemaSession) -> None:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
         runs, ctx = Executor(schema.services), SessionContext(2, schema.ctx.user, database="d")
@@ -155,7 +120,7 @@ def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, as_columns: Callable[
 
         for sql in (*TABLES, *ROWS[:4]):
             await run_sql(sql)
-        used = as_columns()
+        used = treat_writes_as_large(monkeypatch)
         assert await run_sql("UPDATE parent SET id = id + 100, code = CONCAT(code, id)") == 6
         assert await run_sql("SELECT p, q FROM follows ORDER BY 1, 2") == [
             (101, 1),
@@ -174,7 +139,7 @@ def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, as_columns: Callable[
             (None, 0),
             (None, 0),
         ]
-        assert used == {"change True": 5, "delete True": 2}
+        assert used["update"] and used["delete"]
 
     with_session(tmp_path, work)
 
@@ -193,9 +158,9 @@ def test_bulk_writes_cascade_to_child_rows(tmp_path: Path, as_columns: Callable[
     ],
 )
 def test_cascade_that_violates_a_rule_of_the_child_changes_nothing(
-    tmp_path, as_columns, is_bulk, child, action, statement, errno
+    tmp_path, monkeypatch, is_bulk, child, action, statement, errno
 ):
-    used = as_columns() if is_bulk else None
+    used = treat_writes_as_large(monkeypatch) if is_bulk else None
     statements = [
         f"CREATE TABLE p (id INT PRIMARY KEY, p {'VARCHAR(9)' if 'VARCHAR' in child else 'INT'}, KEY (p))",
         f"CREATE TABLE c (id INT PRIMARY KEY, q INT, {child}, FOREIGN KEY (p) REFERENCES p (p) ON {action})",

@@ -18,9 +18,7 @@ from aurora_mysql.sql.executor import executor
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.statements.dml import insert
-from aurora_mysql.sql.statements.dml.bulk import insert as column_inserter
-from aurora_mysql.sql.statements.dml.bulk.insert import ColumnInserter
-from aurora_mysql.sql.statements.dml.bulk.values_expressions import ValuesEvaluator
+from aurora_mysql.sql.statements.dml.values_expressions import ValuesEvaluator
 from tests.support.exhaustive import mark_seeds
 from tests.support.schema_session import SchemaSession, with_session
 from tests.support.statement_scripts import run_text
@@ -123,7 +121,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
     def switch() -> Counter[str]:
         monkeypatch.undo()
         used: Counter[str] = Counter()
-        for kind, method in ((ValuesEvaluator, "evaluate"), (ColumnInserter, "try_insert_columns")):
+        for kind, method in ((ValuesEvaluator, "evaluate"), (insert.InsertPlan, "run_literals")):
 
             async def counted(*arguments: Any, name: str = kind.__name__, real: Any = getattr(kind, method)) -> Any:
                 found = await real(*arguments)
@@ -131,7 +129,6 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
                 return found
 
             monkeypatch.setattr(kind, method, counted)
-        monkeypatch.setattr(column_inserter, "BULK_ROW_THRESHOLDS", (1, 1))
         monkeypatch.setattr(insert, "MIN_BATCH_ROWS", 2)
         monkeypatch.setattr(executor, "cut", lambda _: None)
         for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
@@ -149,7 +146,7 @@ def test_bulk_path_matches_row_path(seed: int, tmp_path: Path, as_columns: Calla
     found = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for mine, wanted in zip(found, expected, strict=True):
         assert mine == wanted
-    assert all(used[name, True] for name in ("ValuesEvaluator", "ColumnInserter"))
+    assert used["ValuesEvaluator", True]
 
 
 def test_only_volatile_functions_differ_per_row(tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
@@ -168,7 +165,7 @@ def test_only_volatile_functions_differ_per_row(tmp_path: Path, as_columns: Call
         await rows(f"INSERT INTO t VALUES {listed}")
         alone = ", ".join(f"({n}, UUID(), NOW(6), 1)" for n in range(25, 45))
         await rows(f"INSERT INTO t (id, u, at, last) VALUES {alone}")
-        assert used["ValuesEvaluator", True] and used["ColumnInserter", True]
+        assert used["ValuesEvaluator", True]
         for first in (5, 25):
             run_sql = (
                 "SELECT COUNT(DISTINCT u), COUNT(DISTINCT r), COUNT(DISTINCT at), MIN(last), MAX(last) FROM t WHERE id"

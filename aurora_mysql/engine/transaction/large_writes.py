@@ -1,0 +1,59 @@
+"""Bounds the memory of a large transaction's rows and locks, and gets the row store ready for its lookups."""
+
+from __future__ import annotations
+
+import asyncio
+
+from aurora_mysql.catalog.model import Table
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.locking import count_locks
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError
+
+#: A transaction with more locks takes whole tables instead, if they are free. A lock takes 100 to 200 bytes.
+ESCALATION_LOCKS = 200_000
+#: After each further half of that number, it waits this long for the short transactions on a busy table to end.
+_ESCALATION_WAIT_S = 0.5
+_KILL_CHECK_INTERVAL_S = 0.05
+
+
+async def spill_rows(tx: Transaction) -> None:
+    """Move the transaction's rows to disk. Raises 1114 if the disk is full, 1030 for its other errors, and 1317."""
+    time_slice = TimeSlice(tx.ctx)
+    await asyncio.to_thread(tx.handle.spill, tx.engine.directory)
+    while not await asyncio.to_thread(tx.handle.merge_runs):
+        await time_slice.yield_now()
+
+
+async def escalate_locks(tx: Transaction, *tables: Table) -> None:
+    """Turn the intention locks on `tables` into table locks, if the transaction has very many locks. Raises 1317."""
+    if (count := count_locks(tx)) <= ESCALATION_LOCKS:
+        return
+    may_wait = count > max(tx.locks_at_escalation, ESCALATION_LOCKS) + ESCALATION_LOCKS // 2
+    if may_wait:
+        tx.locks_at_escalation = count
+    locks = tx.engine.locks
+    for resource in [("t", table.id) for table in tables]:
+        if (held := locks.get_mode(tx.owner, resource)) not in ("IS", "IX"):
+            continue
+        if not locks.try_acquire(tx.owner, resource, "X" if held == "IX" else "S") and may_wait:
+            try:
+                await locks.acquire(tx.owner, resource, "X" if held == "IX" else "S", _ESCALATION_WAIT_S)
+            except MySQLError as error:
+                if error.errno not in (1205, 1213):  # After these, the transaction goes on with row locks.
+                    raise
+
+
+async def require_in_row_store(tx: Transaction, table: Table) -> bool:
+    """Wait until the row store serves `table`, and return False if it can't. Raises 1317."""
+    stored = tx.engine.row_store.table(table.id)
+    if stored is None or stored.readable is not None:
+        return stored is not None
+    task, time_slice = asyncio.create_task(tx.engine.row_store.require(stored)), TimeSlice(tx.ctx)
+    try:
+        while not task.done():
+            await asyncio.wait((task,), timeout=_KILL_CHECK_INTERVAL_S)
+            await time_slice.yield_now()
+        return task.result()
+    finally:
+        task.cancel()

@@ -1,1 +1,0 @@
-"""Vectorized writes, which keep many rows as Arrow columns."""

@@ -1,0 +1,46 @@
+"""Makes statements on a few rows take the steps of very large ones."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from aurora_mysql.engine import state
+from aurora_mysql.engine.transaction import write_input
+from aurora_mysql.redo import spilled_changes
+from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.executor import executor
+from aurora_mysql.sql.statements.dml import insert, update
+from aurora_mysql.sql.statements.row_writer import locked_rows, requests, row_inserter
+
+
+def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 2) -> Counter[str]:
+    """Spool every input, and have engines that start later spill every few rows.
+
+    The result counts the spills, and the operations of the row writer whose rows were not Python objects.
+    """
+    used, run, spill_rows = Counter[str](), requests.RowWriter.run, requests.spill_rows
+
+    async def count_run(writer, operation, inputs):
+        used.update([] if isinstance(inputs, list | tuple) else [operation])
+        return await run(writer, operation, inputs)
+
+    async def count_spill(tx):
+        used["spill"] += 1
+        await spill_rows(tx)
+
+    monkeypatch.setattr(requests.RowWriter, "run", count_run)
+    monkeypatch.setattr(requests, "spill_rows", count_spill)
+    monkeypatch.setattr(state, "_UNCOMMITTED_MEMORY_DIVISOR", state.memory_bytes() // (250 * batch_rows))
+    monkeypatch.setattr(write_input, "SPOOL_BYTES", 50 * batch_rows)
+    monkeypatch.setattr(spilled_changes, "MEMORY_BYTES", 0)
+    for module in (write_input, locked_rows, insert, update):
+        monkeypatch.setattr(module, "BATCH_ROWS", batch_rows)
+    for module in (requests, row_inserter, insert, update):
+        monkeypatch.setattr(module, "MANY_ROWS", 1)
+    for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
+        monkeypatch.setattr(executor, name, 40)
+    monkeypatch.setattr(executor, "cut", lambda _: None)
+    monkeypatch.setattr(PlanContext, "uses_row_store", False)
+    return used
