@@ -1,6 +1,6 @@
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import IO, Any, Literal, TypeAlias, final, overload
+from typing import IO, Any, Literal, TypeAlias, TypeVar, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
 _Mode: TypeAlias = Literal["IS", "IX", "KS", "S", "U", "X"]
@@ -489,6 +489,7 @@ class Store:
     cache_bytes: int
     file_bytes: int
     pages_read: int
+    has_partitions: bool
 
     def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
     def read_saved(self) -> tuple[str, list[SavedTable]]:
@@ -507,8 +508,10 @@ class Store:
         """Let a running save use the disk's full speed. All other writes to the file wait for it."""
     def close(self) -> None:
         """Wait for the running write, and refuse later ones."""
-    def flush(self, horizon_lsn: int) -> int:
-        """Move the row versions up to `horizon_lsn` to the file, and return the number of bytes freed."""
+    def flush(self, horizon_lsn: int, moves_all: bool = False) -> int:
+        """Move the row versions up to `horizon_lsn`, or all, to the file. Return the number of bytes freed."""
+    def merge(self, quiet_s: float) -> bool:
+        """Move about 4 MiB between partitions. Return False if no merge is due."""
     def set_file_limit(self, limit_bytes: int) -> None: ...
 
 @final
@@ -517,10 +520,8 @@ class Table:
 
     memtable_bytes: int
     has_unbuilt_indexes: bool
-    has_exact_indexes: bool
+    has_oversized_rows: bool
 
-    def prune(self, position: tuple[int, bytes] | None) -> tuple[int, bytes] | None:
-        """Remove some of the outdated index entries of an earlier release. Return where to continue, if anywhere."""
     def get(self, key: _Row, lsn: int) -> Rows | None: ...
     def scan(
         self,
@@ -549,9 +550,17 @@ class Table:
         `columns` and `indexes` have the old position of each column and the old number of each secondary index, or None
         for a new one. `added` is one row with the values of the new columns. A new index needs a build.
         """
-    def encode_for_load(self, batches: Sequence[_Batch]) -> LoadedRows: ...
-    def begin_load(self) -> Filler: ...
-    def begin_build(self, lsn: int) -> Filler:
+    def expect_bulk_rows(self, rows: int) -> None:
+        """Announce the rows of a bulk write, for which the table's trees may get partitions."""
+    def collect(
+        self, records: Records, deleted: Iterable[_Row], rows: Iterable[_Row], batches: Sequence[_Batch]
+    ) -> None: ...
+    def ingest(self, records: Records, lsn: int, horizon_lsn: int) -> None:
+        """Move collected records of the commit `lsn` straight to the file."""
+    def encode_for_load(self, batches: Sequence[_Batch]) -> Records: ...
+    def begin_load(self, scratch: IO[bytes]) -> Filler:
+        """Prepare the load, which sorts in the empty file `scratch`. The caller may close that file."""
+    def begin_build(self, scratch: IO[bytes], lsn: int) -> Filler:
         """Prepare to build the indexes that were added up to the commit `lsn`."""
     def prefetch(self, index: int, start: bytes) -> bytes | None:
         """Read some pages of an index into the cache. Return the next call's `start`, or None at the end."""
@@ -563,18 +572,33 @@ class SavedTable:
     note: bytes
 
 @final
-class LoadedRows: ...
+class Records:
+    size_bytes: int
+
+@final
+class MissedPages:
+    def fetch(self) -> None:
+        """Wait until the kernel has cached the pages."""
+
+_Read = TypeVar("_Read")
+
+def call_without_waiting(read: Callable[[], _Read]) -> _Read | MissedPages:
+    """Call `read`, whose reads of the store raise BlockingIOError instead of waiting for the disk."""
+
+STORE_FORMAT_VERSION: int
 
 @final
 class Filler:
     """Loads a new table or builds new indexes, while commits continue."""
 
-    def load(self, rows: LoadedRows) -> None:
-        """Write initial rows to the file. They never replace rows of commits."""
+    written_share: float
+
+    def load(self, rows: Records) -> None:
+        """Take initial rows, in any order. They never replace rows of commits."""
     def build(self) -> bool:
         """Index some of the stored rows. Return False when none is left."""
     def finish(self) -> None:
-        """Complete the indexes."""
+        """Write the rows and index entries in key order."""
 
 @final
 class WeightTable:

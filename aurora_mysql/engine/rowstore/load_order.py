@@ -1,12 +1,6 @@
-"""Plans the queries that read a table for its load into the row store.
-
-DuckDB keeps updated rows at the end of a table, and the store takes rows in key order about ten times as fast as
-scattered ones. Such a table is therefore read in sorted key ranges, each of which needs little memory.
-"""
+"""Measures the sizes of a table's values in DuckDB."""
 
 from __future__ import annotations
-
-from itertools import accumulate, pairwise
 
 import duckdb
 
@@ -15,12 +9,7 @@ from aurora_mysql.catalog.model import Table
 
 #: DuckDB's function for the size of a value, by storage type.
 SIZE_FUNCTIONS = {"VARCHAR": "strlen", "BLOB": "octet_length"}
-_VALUE_BYTES = 16
 _SAMPLE_ROWS = 2000
-#: Sorting costs more than it saves unless this share of the rows is out of order.
-_MIN_SCATTERED_SHARE = 0.05
-#: Each range may need a scan of the whole table.
-_MAX_RANGES = 64
 #: The sizes of strings are measured unless their declared length is at most this.
 _SHORT_LENGTH = 255
 
@@ -58,27 +47,3 @@ def _list_string_sizes(table: Table) -> list[str]:
         for column in table.columns
         if (function := SIZE_FUNCTIONS.get(duckdb_type(column.type)))
     ]
-
-
-def plan_ranges(cursor: duckdb.DuckDBPyConnection, table: Table, rows: int, range_bytes: int) -> list[str]:
-    """Return clauses for queries that together read each row once. The table has an integer key, and about `rows`."""
-    key, sizes = quote(table.key_columns[0]), _list_string_sizes(table)
-    size, step = " + ".join([str(_VALUE_BYTES * len(table.columns)), *sizes]), rows // _SAMPLE_ROWS + 1
-    query = f"SELECT {key}, {size} FROM vol.main.{table.physical_name} WHERE hash({key}) % {step} = 0"
-    sample = cursor.execute(query).fetchall()
-    keys = [value for value, _ in sample]
-    scattered = sum(value < highest for value, highest in zip(keys, accumulate(keys, max), strict=True))
-    bounds: list[int] = []
-    used_bytes = 0
-    for value, row_bytes in sorted(sample):
-        used_bytes += step * row_bytes
-        if used_bytes > range_bytes:
-            bounds.append(value)
-            used_bytes = 0
-    if scattered <= _MIN_SCATTERED_SHARE * len(keys) or len(bounds) >= _MAX_RANGES:
-        return [""]
-    clauses = []
-    for low, high in pairwise([None, *bounds, None]):
-        above, below = "true" if low is None else f"{key} >= {low}", "true" if high is None else f"{key} < {high}"
-        clauses.append(f"WHERE {above} AND {below} ORDER BY {key}")
-    return clauses

@@ -14,20 +14,18 @@ from contextlib import closing
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import LoadedRows, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Filler, Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
-from aurora_mysql.engine.rowstore.load_order import estimate_text_bytes, measure_largest_row, plan_ranges
+from aurora_mysql.engine.rowstore.load_order import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.rowstore.workers import Workers
 
-#: A load writes this much in one transaction of the store.
+#: A load passes this much to the store at a time.
 _LOAD_BYTES = 8 << 20
 #: The largest batches that are fetched from DuckDB.
 _FETCH_ROWS = 4096
-#: A load sorts at most 1/N of DuckDB's memory limit at a time.
-_SORT_MEMORY_DIVISOR = 16
 
 
 class _NoRoomError(UnstorableError):
@@ -99,12 +97,18 @@ class TableLoader:
                 if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
-            filler = native.begin_load()
+            filler = await self._workers.run(self._begin_load, native)
             await self._workers.run_steps(self._encode(stored, store, native), filler.load)
+            stored.filler = filler
             await self._workers.run(filler.finish)
+            stored.filler = None
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
+
+    def _begin_load(self, native: Table) -> Filler:
+        with self._file.create_scratch() as scratch:
+            return native.begin_load(scratch)
 
     async def _count_rows(self, stored: TableRows) -> None:
         """Update the table's size once DuckDB has its last bulk change."""
@@ -112,7 +116,7 @@ class TableLoader:
         await self._apply_queue.wait(lsn, [stored.keys.table])
         stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
 
-    def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[LoadedRows, None, None]:
+    def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records, None, None]:
         batches: list[pa.RecordBatch] = []
         rows = size_bytes = written_bytes = 0
         if not stored.policy.is_small and not self._column_store.file.is_complete:
@@ -126,7 +130,7 @@ class TableLoader:
                     self._check_room(store, size_bytes * stored.policy.rows // rows)
                     yield native.encode_for_load(stored.layout.convert(batches))
                     batches, written_bytes = [], size_bytes
-                    stored.loaded_share = rows / max(rows, stored.policy.rows)
+                    stored.read_share = rows / max(rows, stored.policy.rows)
         if batches:
             self._check_room(store, size_bytes)
             yield native.encode_for_load(stored.layout.convert(batches))
@@ -150,13 +154,8 @@ class TableLoader:
             # The copies of a batch don't count towards DuckDB's memory limit.
             row_bytes = measure_largest_row(cursor, stored.keys.table) if stored.policy.rows or stored.bulk_lsn else 0
             batch_rows = min(_LOAD_BYTES // (1 + row_bytes) + 1, _FETCH_ROWS)
-            ranges = [""]
-            if stored.keys.is_integer and not stored.policy.is_small and batch_rows == _FETCH_ROWS:
-                range_bytes = self._column_store.memory.normal_bytes // _SORT_MEMORY_DIVISOR
-                ranges = plan_ranges(cursor, stored.keys.table, stored.policy.rows, range_bytes)
-            for clauses in ranges:
-                with cursor.sql(f"{stored.layout.build_select()} {clauses}").to_arrow_reader(batch_rows) as reader:
-                    yield from (batch for batch in reader if batch.num_rows)
+            with cursor.sql(stored.layout.build_select()).to_arrow_reader(batch_rows) as reader:
+                yield from (batch for batch in reader if batch.num_rows)
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)

@@ -22,6 +22,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
+from aurora_mysql.engine.rowstore.merger import merge_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -33,6 +34,7 @@ from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit, TableChange
+from aurora_mysql.redo.spilled_changes import is_spilled
 
 log = logging.getLogger(__name__)
 
@@ -103,6 +105,7 @@ class RowStore:
     async def open(self) -> None:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
         self._start_service(self._evict_regularly())
+        self._start_service(merge_regularly(self.file, self._workers, self.saver))
         if self._redo is not None:
             await self._open_saved(self._redo)
         await self._measure_tables()
@@ -116,8 +119,8 @@ class RowStore:
     def _keep_if_large(self, table: TableDefinition) -> None:
         if not must_stay(table, self._sizes[table.storage_name]):
             return
-        # A draft shares the rows of the table that it will replace.
-        is_published = table.is_rebuild or self._get_catalog().tables.get((table.database, table.name)) is table
+        # A draft shares the rows of the table that it will replace, and ALTER TABLE loads its own copy.
+        is_published = not table.is_rebuild and self._get_catalog().tables.get((table.database, table.name)) is table
         if is_published and (stored := self.table(table.id)) is not None and not stored.policy.is_permanent:
             stored.policy.is_permanent = True
             self.warming.watch(table.id)
@@ -215,11 +218,9 @@ class RowStore:
         stored = self._tables.get(table.id)
         if stored is None or not stored.policy.is_permanent or stored.policy.has_failed or stored.duplicates:
             return Coverage.NONE
+        if stored.copy is not None and stored.copy.native.has_oversized_rows:
+            return Coverage.NONE
         return Coverage.SERVED if stored.is_loaded else Coverage.PENDING
-
-    def list_progress(self) -> list[tuple[TableDefinition, float]]:
-        """Return the tables whose loads are running or waiting, each with the share that is done."""
-        return [(one.keys.table, one.loaded_share) for one in list(self._tables.values()) if one.loading is not None]
 
     @property
     def has_capacity(self) -> bool:
@@ -415,7 +416,7 @@ class RowStore:
                     self._keep_if_large(table)
                 if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
                     stored.unload()  # the rows may already have the new definition
-                if rows > BULK_ROWS or is_columnar(change):
+                if rows > BULK_ROWS or is_columnar(change) or is_spilled(change):
                     self._record_bulk_change(stored, commit)
                 else:
                     stored.unapplied.add(lsn, change)

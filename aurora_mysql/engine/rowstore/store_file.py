@@ -62,10 +62,10 @@ class StoreFile:
         self._directory, self._options, self._executor = directory, options, executor
         self.get_horizon_lsn, self.on_failure = get_horizon_lsn, on_failure
         self.store: Store | None = None
-        self._flush_bytes = min(options.row_store_bytes // 8, _MAX_FLUSH_BYTES)
+        self.flush_bytes = min(options.row_store_bytes // 8, _MAX_FLUSH_BYTES)
         # Flushes that fall behind get larger, and so cheaper per row. They may use what the page cache leaves free.
         spare_bytes = options.row_store_bytes // 4
-        self.overload_bytes = max(_OVERLOAD_FACTOR * self._flush_bytes, spare_bytes, _MIN_OVERLOAD_BYTES)
+        self.overload_bytes = max(_OVERLOAD_FACTOR * self.flush_bytes, spare_bytes, _MIN_OVERLOAD_BYTES)
         self._memory_file_limit_bytes = max(options.row_store_bytes // 2, _MIN_MEMORY_BYTES)
         self._is_in_memory = self._is_closed = False
         self._open_lock = threading.Lock()
@@ -116,6 +116,12 @@ class StoreFile:
                 self._path.unlink(missing_ok=True)  # a discarded store may still be writing to its file
                 file = open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b")  # noqa: SIM115
             self.store = self._open(file, is_in_memory=self._is_in_memory)
+
+    def create_scratch(self) -> IO[bytes]:
+        """Return an empty temporary file for sorting. Call this on a worker thread."""
+        if self._is_in_memory:
+            return open(os.memfd_create("row-store-sort"), "r+b")
+        return tempfile.TemporaryFile(dir=self._directory)
 
     def check_room(self, size_bytes: int, written_bytes: int) -> int:
         """Return the size limit of a saved file, or raise StoreError if it won't fit. Call this on a worker thread."""
@@ -199,16 +205,15 @@ class StoreFile:
 
     def is_full(self, store: Store) -> bool:
         """Return True if the memtables are large enough for a flush."""
-        return store.memtable_bytes >= self._flush_bytes
+        return store.memtable_bytes >= self.flush_bytes
 
     def flush(self, store: Store, horizon_lsn: int) -> None:
         """Write the memtables to the file. Call this on a worker thread."""
         self.update_limit(store)
         size_bytes = store.memtable_bytes
         freed_bytes = store.flush(horizon_lsn)
-        if size_bytes >= self._flush_bytes and freed_bytes < size_bytes // 4 and self.is_full(store):
-            # An old snapshot keeps too many versions in memory. From now on it reads the changed tables in DuckDB.
-            store.flush(NEWEST)
+        if size_bytes >= self.flush_bytes and freed_bytes < size_bytes // 4 and self.is_full(store):
+            store.flush(self.get_horizon_lsn(), moves_all=True)  # an old snapshot keeps too many versions in memory
 
     def schedule_flush(self) -> bool:
         """Arrange for recent changes to be flushed. Return False if the flushes have fallen too far behind."""
@@ -220,7 +225,7 @@ class StoreFile:
             if store.memtable_bytes >= self.overload_bytes // 4:
                 store.hurry()  # the flush may be waiting for a save
             return store.memtable_bytes < self.overload_bytes
-        if store.memtable_bytes >= self._flush_bytes:
+        if store.memtable_bytes >= self.flush_bytes:
             self._start_flush(store)
         elif self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(_FLUSH_INTERVAL_S, self._start_flush, store)

@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Coroutine, Generator
-from itertools import takewhile
+from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
+from itertools import groupby, takewhile
 from typing import Any
 
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
@@ -21,13 +21,16 @@ from aurora_mysql.engine.rowstore.unapplied import LoggedChange
 from aurora_mysql.engine.rowstore.workers import Workers
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import ColumnRows
-from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.record import Row, TableChange
+from aurora_mysql.redo.spilled_changes import count_inserted, is_spilled, load_change
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
 
 #: The event loop applies a commit of up to this many rows itself. A worker thread applies larger ones, in such parts.
 MAX_INLINE_ROWS = 2000
+#: A commit with this many rows of a table counts as a bulk write. With the second number, it bypasses the memtable.
+_MIN_BULK_ROWS, _MIN_INGESTED_ROWS = 500, 20_000
 #: Further commits wait once this many rows of several commits have queued up.
 _MAX_BACKLOG_ROWS = 100_000
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
@@ -44,8 +47,7 @@ def count_rows(change: TableChange) -> int:
 
 def estimate_growth(change: TableChange) -> int:
     """Return about how many rows a change adds to its table."""
-    inserted = len(change.upserts) if change.before is None or change.before.upserts is None else 0
-    return inserted - len(change.deletes)
+    return count_inserted(change) - len(change.deletes)
 
 
 class TableCopy:
@@ -85,7 +87,7 @@ class TableCopy:
     def add_change(self, lsn: int, change: TableChange, horizon_lsn: int, commit_rows: int) -> None:
         """Apply a change, or queue it if the `commit_rows` up to here take too long."""
         self.rows += estimate_growth(change)
-        if self._applying is None and commit_rows <= MAX_INLINE_ROWS and not self.layout.has_much_text(change.upserts):
+        if self._applying is None and commit_rows <= MAX_INLINE_ROWS and self._is_quick(change):
             try:
                 _apply_change(self.native, self.layout, lsn, change, horizon_lsn)
             except (UnstorableError, pa.ArrowException) as error:
@@ -93,6 +95,9 @@ class TableCopy:
             return
         self._backlog_rows += count_rows(change)
         self._queue(lsn, change)
+
+    def _is_quick(self, change: TableChange) -> bool:
+        return not is_spilled(change) and not self.layout.has_much_text(change.upserts)
 
     @property
     def is_overloaded(self) -> bool:
@@ -166,11 +171,11 @@ class TableCopy:
             (lsn, first), horizon_lsn, count = self._backlog[0], self._file.get_horizon_lsn(), 1
             if isinstance(first, Redefinition):
                 await self._redefine(lsn, first)
-            elif self._backlog_rows <= MAX_INLINE_ROWS and not self.layout.has_much_text(first.upserts):
+            elif self._backlog_rows <= MAX_INLINE_ROWS and self._is_quick(first):
                 _apply_change(self.native, self.layout, lsn, first, horizon_lsn)
             else:
                 changes: Any = list(takewhile(lambda item: isinstance(item[1], TableChange), self._backlog))
-                await self._workers.run_steps(self._apply_changes(changes, horizon_lsn))
+                await self._workers.run_steps(self._apply_changes(changes))
                 count = len(changes)
             for _ in range(count):
                 _, item = self._backlog.popleft()
@@ -180,17 +185,32 @@ class TableCopy:
         self._file.schedule_flush()
         self.on_idle()
 
-    def _apply_changes(self, changes: list[LoggedChange], horizon_lsn: int) -> Generator[bool, None, None]:
-        for lsn, change in changes:
-            for start in range(0, max(len(change.upserts), len(change.deletes)), MAX_INLINE_ROWS):
-                rows = slice(start, start + MAX_INLINE_ROWS)
-                part = TableChange(change.table_id, change.upserts[rows], change.deletes[rows])
-                _apply_change(self.native, self.layout, lsn, part, horizon_lsn)
+    def _apply_changes(self, logged: list[LoggedChange]) -> Generator[bool, None, None]:
+        for lsn, group in groupby(logged, key=lambda item: item[0]):
+            changes = [change for _, change in group]
+            if sum(map(count_rows, changes)) >= _MIN_INGESTED_ROWS:
+                yield from self._ingest(lsn, changes)
+                continue
+            for number, part in enumerate(_split_changes(changes, MAX_INLINE_ROWS)):
+                _apply_change(self.native, self.layout, lsn, part, self._file.get_horizon_lsn())
                 if self._file.is_full(self.store):
-                    self._file.flush(self.store, horizon_lsn)
+                    self.store.hurry()
+                    self._file.flush(self.store, self._file.get_horizon_lsn())
                     yield True
-                elif start:
+                elif number:
                     yield_gil()
+
+    def _ingest(self, lsn: int, changes: list[TableChange]) -> Generator[bool, None, None]:
+        native, records, left_rows = self.native, Records(), sum(map(count_rows, changes))
+        native.expect_bulk_rows(left_rows)
+        for part in _split_changes(changes, _MIN_INGESTED_ROWS):
+            native.collect(records, *_convert_change(self.layout, part))
+            left_rows -= count_rows(part)
+            if not left_rows or records.size_bytes >= self._file.flush_bytes * 3 // 4:
+                self.store.hurry()
+                self._file.update_limit(self.store)
+                native.ingest(records, lsn, self._file.get_horizon_lsn())
+                yield True
 
     async def _redefine(self, lsn: int, new: Redefinition) -> None:
         def read_added(cursor: duckdb.DuckDBPyConnection) -> Batch:
@@ -211,21 +231,19 @@ class TableCopy:
             await self._workers.run_steps(self._build_steps(self.native, lsn))  # statements wait for this
 
     def _start_build(self) -> None:
-        is_needed = self.native.has_unbuilt_indexes or not self.native.has_exact_indexes
-        if self.is_complete and self._building is None and is_needed:
+        if self.is_complete and self._building is None and self.native.has_unbuilt_indexes:
             self._building = self._workers.start(self._run(self._build))
 
     async def _build(self) -> None:
         async with self._workers.large_jobs:
             if self.native.has_unbuilt_indexes:
                 await self._workers.run_steps(self._build_steps(self.native, self._defined_lsn))
-            await self._workers.run_steps(_prune_indexes(self.native))
         self._building = None
-        self._file.schedule_flush()  # it deletes the sorted runs
 
     def _build_steps(self, native: Table, lsn: int) -> Generator[bool, None, None]:
         self._file.update_limit(self.store)
-        filler = native.begin_build(lsn)
+        with self._file.create_scratch() as scratch:
+            filler = native.begin_build(scratch, lsn)
         try:
             while filler.build():
                 yield True
@@ -235,17 +253,26 @@ class TableCopy:
         filler.finish()
 
 
-def _prune_indexes(native: Table) -> Generator[bool, None, None]:
-    position = None
-    while (position := native.prune(position)) is not None:
-        yield True
+def _split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:
+    for change in map(load_change, changes):
+        for start in range(0, max(len(change.upserts), len(change.deletes)), rows):
+            yield TableChange(
+                change.table_id, change.upserts[start : start + rows], change.deletes[start : start + rows]
+            )
+
+
+def _convert_change(layout: StoreLayout, change: TableChange) -> tuple[Iterable[Row], Iterable[Row], list[Batch]]:
+    """Return the deleted keys in the store's layout, and the new rows either as such or as batches."""
+    deleted, rows = change.deletes and layout.normalized_keys.select(change.deletes), change.upserts
+    if type(rows) is ColumnRows:
+        return deleted, (), layout.convert(rows.table.to_batches())
+    return deleted, layout.derived_values.extend(rows), []
 
 
 def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
-    deleted, rows = change.deletes and layout.normalized_keys.select(change.deletes), change.upserts
-    if type(rows) is not ColumnRows:
-        native.apply(deleted, layout.derived_values.extend(rows), lsn, horizon_lsn)
-        return
-    native.apply(deleted, (), lsn, horizon_lsn)
-    for batch in layout.convert(rows.table.to_batches()):
+    deleted, rows, batches = _convert_change(layout, change)
+    if len(change.upserts) >= _MIN_BULK_ROWS:
+        native.expect_bulk_rows(len(change.upserts))
+    native.apply(deleted, rows, lsn, horizon_lsn)
+    for batch in batches:
         native.apply_batch(batch, lsn, horizon_lsn)

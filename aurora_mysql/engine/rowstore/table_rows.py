@@ -53,8 +53,9 @@ class TableRows:
         self.waited: asyncio.Future[None] | None = None
         self._wait_timer: asyncio.TimerHandle | None = None
         self._is_behind = False
-        #: The share of the running load that is done.
-        self.loaded_share = 0.0
+        #: The share of the rows that the running load has read, and then the filler that writes them.
+        self.read_share = 0.0
+        self.filler: _native.Filler | None = None
         #: The keys for which DuckDB has several rows (see duplicate_rows.py). Such a table can't be loaded.
         self.duplicates: dict[Key, list[Row]] = {}
         self.duplicates_searched = False
@@ -69,6 +70,11 @@ class TableRows:
     def is_loaded(self) -> bool:
         """True if the store has all rows, although commits may be waiting to be applied."""
         return self.copy is not None and self.copy.is_complete
+
+    @property
+    def loaded_share(self) -> float:
+        filler = self.filler
+        return (self.read_share if filler is None else 1 + filler.written_share) / 2
 
     @cached_property
     def layout(self) -> StoreLayout:
@@ -125,7 +131,7 @@ class TableRows:
         if self.loading is not None:
             self.loading.cancel()
             self.loading = None
-        self.loaded_share = 0.0
+        self.read_share, self.filler = 0.0, None
         self.refresh()
         return copy
 

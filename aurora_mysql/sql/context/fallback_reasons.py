@@ -42,6 +42,7 @@ class PythonReason(StrEnum):
     CONSTRAINT = "constraint"
     MANY_ROWS = "many_rows"
     GAP_LOCK = "gap_lock"
+    PAGE_WAIT = "page_wait"
     LOCK_WAIT = "lock_wait"
     BULK_ROWS = "bulk_rows"
     LARGE_TRANSACTION = "large_transaction"

@@ -25,6 +25,8 @@ pub enum Declined {
     LockWait,
     ManyRows,
     NotInRowStore,
+    /// A page of the row store is not cached.
+    PageWait,
     /// The computation of a value has panicked. If it does so on the event loop too, the statement fails.
     Panic,
     SessionState,
@@ -47,6 +49,7 @@ impl Declined {
             Self::LockWait => "lock_wait",
             Self::ManyRows => "many_rows",
             Self::NotInRowStore => "not_in_row_store",
+            Self::PageWait => "page_wait",
             Self::SessionState => "session_state",
             Self::TransactionControl => "transaction_control",
             Self::Trigger => "table",

@@ -6,6 +6,8 @@ pub enum Error {
     Storage(String),
     /// The store can't hold one table's rows. Other tables are unaffected.
     Unstorable(&'static str),
+    /// A read would have had to wait for the disk (see `store/page_waits.rs`).
+    Uncached,
 }
 
 pub type Result<T> = std::result::Result<T, Error>;

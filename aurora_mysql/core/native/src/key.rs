@@ -155,7 +155,7 @@ pub fn take_prefix(key: &[u8], count: usize) -> Option<&[u8]> {
 fn measure_value(key: &[u8]) -> Option<usize> {
     match *key.first()? {
         NULL | DECIMAL_ZERO => Some(1),
-        STRING => Some(key.windows(STRING_END.len()).position(|pair| pair == STRING_END)? + STRING_END.len()),
+        STRING => Some(memchr::memchr_iter(0, key).find(|&at| key[at..].starts_with(&STRING_END))? + STRING_END.len()),
         sign @ (DECIMAL_NEGATIVE | DECIMAL_POSITIVE) => {
             let mask = if sign == DECIMAL_NEGATIVE { u8::MAX } else { 0 };
             let digits_at = 1 + measure_int(key.get(1)? ^ mask);

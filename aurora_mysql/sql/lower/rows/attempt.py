@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from aurora_mysql.core._native import Execution, StoreError
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import TableView
+from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.errors import mysql_error
@@ -25,7 +26,7 @@ CALL_WORK, WAITING_WORK = 200, 20_000
 _MAX_INLINE_CHARS = 4096
 #: Longer results of functions are left to Python, which compares them with max_allowed_packet.
 _MAX_STRING_BYTES = 1 << 20
-#: Stands for the request of a long execution to let other sessions run.
+#: Stands for the request of a long execution to let other sessions run. Its argument, if any, is `MissedPages`.
 PAUSE = PythonFunction(lambda _: None, may_wait=True)
 _REASONS = {"many_rows": DuckDbReason.MANY_ROWS, "not_in_row_store": DuckDbReason.NOT_IN_ROW_STORE}
 _Outcome = list[Row] | tuple[int | None, Row] | str | StoreError | None
@@ -96,6 +97,8 @@ class Attempt:
     async def call(self, function: PythonFunction, arguments: Row) -> None:
         """Answer the request for a function."""
         if function is PAUSE:
+            if arguments and self.run.tx is not None:
+                await fetch_pages(self.run.tx.engine.executor, arguments[0])
             await TimeSlice(self.run.ctx).yield_now()
         elif function.may_wait:
             self.answer(await function.call(self.run, *arguments), WAITING_WORK)

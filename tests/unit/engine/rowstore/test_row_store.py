@@ -129,7 +129,7 @@ def test_old_snapshot_cannot_make_the_memtable_grow(tmp_path):
         for v in range(1, 5):
             await update(w, items(range(500), v))
         await until(lambda: stored.copy.native.memtable_bytes < 1 << 17, "the flush")
-        assert stored.get((1,), old.snapshot_lsn) is None
+        assert list(stored.scan(0, [((), ())], old.snapshot_lsn, 999)) == items(range(500))
         assert await read_row(old, ITEMS, (1,)) == (1, "code 1", 0)
 
     with_world(tmp_path, work, row_store_bytes=1 << 20)

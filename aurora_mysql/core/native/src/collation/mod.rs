@@ -95,6 +95,21 @@ impl Collation {
         }
     }
 
+    /// Returns the table that turns the sort key of most ASCII strings into their equality key. The row store's format
+    /// depends on it.
+    pub fn map_sort_bytes_to_equality_bytes(&self) -> [u8; 256] {
+        let mut table = std::array::from_fn(|byte| byte as u8);
+        for character in b' '..=b'~' {
+            let (text, mut sorted, mut equal) = ([character, b'0'], Vec::new(), Vec::new());
+            self.append_sort_key(&mut sorted, &text);
+            self.append_equality_key(&mut equal, &text);
+            if let (&[from, _], &[to, _]) = (&sorted[..], &equal[..]) {
+                table[usize::from(from)] = to;
+            }
+        }
+        table
+    }
+
     /// Returns true if the table for ASCII strings also applies to the empty one.
     fn has_empty_key(&self) -> bool {
         self.equality.1.0[usize::from(b'a')] != UNMAPPED

@@ -21,8 +21,8 @@ use crate::value::{Value, Values};
 const OWN_ROWS_PER_STEP: usize = 256;
 const ENTRY_WORK: usize = 3;
 const LOOKUP_WORK: usize = SEARCH_WORK - ROW_WORK;
-/// This allows a statement 20 ms of page reads. Python would have to read the same pages.
-const READ_WORK_PER_US: usize = 20;
+/// Copying a page from the kernel and decrypting it takes about 3 µs.
+const PAGE_WORK: usize = 60;
 /// The sort key of a shorter text is stored whole.
 const MIN_TRUNCATED_BYTES: usize = 32;
 
@@ -139,19 +139,20 @@ impl IndexView<'_> {
 
 impl ScanCost {
     pub fn count_read_work(&self) -> usize {
-        self.read_time.as_micros() as usize * READ_WORK_PER_US
+        self.pages * PAGE_WORK
     }
 }
 
 impl State<'_> {
     /// Returns what the store has found, or declines. After an error, the event loop repeats the read and replaces the store.
     pub fn require_found<T>(&mut self, outcome: crate::error::Result<Option<T>>) -> Attempt<T> {
+        require(!matches!(outcome, Err(crate::error::Error::Uncached)), Declined::PageWait)?;
         outcome.map_err(|error| self.failure = Some(error)).ok().flatten().ok_or(Declined::NotInRowStore)
     }
 }
 
 impl<'a> Execution<'a, '_> {
-    /// Runs `read` on an index, and charges for its work. Commits to the table wait meanwhile.
+    /// Runs `read` on an index, and charges for its work.
     pub(super) fn view_index<T>(
         &mut self,
         snapshot: &TableSnapshot,

@@ -226,9 +226,11 @@ impl<'a> Execution<'a, '_> {
     pub fn next_candidate(&mut self, cursor: &mut CandidateCursor<'a>) -> Attempt<Step<Option<StoredRow<'a>>>> {
         let CandidateCursor { probes, keys, is_streamed, backwards, .. } = cursor;
         if let Some(probe) = probes.last_mut().filter(|_| keys.is_empty() || !*is_streamed) {
-            let arena = self.state.arena;
+            let (arena, earlier) = (self.state.arena, keys.len());
+            let keep = |key: &[u8]| keys.push(arena.alloc_slice_copy(key));
             if !self
-                .read_entries(probe, cursor.page_entries, *backwards, |key| keys.push(arena.alloc_slice_copy(key)))?
+                .read_entries(probe, cursor.page_entries, *backwards, keep)
+                .inspect_err(|_| keys.truncate(earlier))?
             {
                 probes.pop();
             }
@@ -239,8 +241,9 @@ impl<'a> Execution<'a, '_> {
             }
             return Ok(Step::Unfinished);
         }
-        let Some(key) = keys.pop() else { return Ok(Step::Done(None)) };
+        let Some(key) = keys.last() else { return Ok(Step::Done(None)) };
         let rows = self.fetch(&cursor.snapshot, &cursor.primary, &KeyRange::Point(key.to_vec()), 1, false)?;
+        keys.pop();
         let Some(&row) = rows.first() else { return Ok(Step::Unfinished) };
         self.state.charge(row.data.len() / KEPT_BYTES_PER_WORK)?;
         Ok(Step::Done(Some(row)))

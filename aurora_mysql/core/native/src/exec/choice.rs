@@ -62,7 +62,7 @@ enum Read {
 }
 
 /// The results of a choice's probes. A count that has reached the limit is a lower bound.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Counts {
     entries: Vec<usize>,
     limit: usize,
@@ -78,6 +78,7 @@ struct Cost {
 }
 
 /// A choice whose candidate is running.
+#[derive(Clone)]
 struct Trial {
     /// The position of its `Choose`.
     position: usize,
@@ -159,12 +160,13 @@ impl<'a> Execution<'a, '_> {
             trace.rows += 1;
         }
         let due = state.choices.trials.iter().position(|trial| state.rows_read >= trial.next_review);
-        due.map_or(Ok(None), |depth| self.review(depth))
+        // The row has been read, so after a wait for a page the next instruction follows, and the next row reviews.
+        due.map_or(Ok(None), |depth| self.review(depth).inspect_err(|_| self.state.position += 1))
     }
 
     /// Returns the start of another candidate if that is expected to finish before the running one.
     fn review(&mut self, depth: usize) -> Attempt<Option<&'a Label>> {
-        let mut trial = self.state.choices.trials.remove(depth);
+        let mut trial = self.state.choices.trials[depth].clone();
         let choice = self.get_choice(&trial)?;
         let (running, spent) = (&choice.candidates[trial.running], (self.state.rows_read - trial.first_read) as f64);
         let (mut remaining, matches) = (spent, self.read_count(Some(choice.matches)).unwrap_or(0.0));
@@ -179,7 +181,7 @@ impl<'a> Execution<'a, '_> {
         let (best, reads) = self.find_cheapest(choice, &mut trial, Some(remaining))?;
         if best == trial.running {
             trial.next_review = self.state.rows_read + (spent / 3.0) as usize;
-            self.state.choices.trials.insert(depth, trial);
+            self.state.choices.trials[depth] = trial;
             return Ok(None);
         }
         self.state.choices.trials.truncate(depth);

@@ -13,13 +13,12 @@ const MAX_REVIEW_INTERVAL_WORK: usize = 50_000;
 /// The average of fewer rows is unreliable.
 const MIN_SAMPLE_ROWS: usize = 16;
 /// A range with more entries counts as unlimited.
-const MAX_COUNTED_ENTRIES: usize = 32_000;
+const MAX_COUNTED_ENTRIES: usize = 128_000;
 
 /// DuckDB needs this much work to start a query.
 const DUCKDB_START_WORK: f64 = 150_000.0;
-/// DuckDB skips most row groups of a very large table, or scans them in parallel.
-const DUCKDB_WORK_PER_TABLE_ROW: f64 = 0.5;
-const MAX_DUCKDB_SCAN_WORK: f64 = 1_000_000.0;
+/// DuckDB scans the searched columns. This leaves ranges of up to about 1% of a large table to the row executor.
+const DUCKDB_WORK_PER_TABLE_ROW: f64 = 1.5;
 /// DuckDB also evaluates the query for at least one whole row group, this many times faster for each row.
 const DUCKDB_SPEEDUP: f64 = 12.0;
 const ROW_GROUP_ROWS: f64 = 122_880.0;
@@ -223,7 +222,7 @@ impl State<'_> {
         let sizes = self.snapshots.iter().flatten().map(|snapshot| snapshot.store.estimate_rows(&snapshot.table));
         let table_rows = sizes.sum::<crate::error::Result<usize>>();
         let table_rows = self.require_found(table_rows.map(Some))? as f64;
-        let scan_work = (table_rows * DUCKDB_WORK_PER_TABLE_ROW).min(MAX_DUCKDB_SCAN_WORK);
+        let scan_work = table_rows * DUCKDB_WORK_PER_TABLE_ROW;
         let evaluation_work = table_rows.min(ROW_GROUP_ROWS) * row_work.min(MAX_COMPARABLE_ROW_WORK) / DUCKDB_SPEEDUP;
         Ok(DUCKDB_START_WORK + scan_work + evaluation_work)
     }

@@ -180,7 +180,7 @@ impl<'a> Execution<'a, '_> {
 
     /// Takes the next range from the end of the later ones: either one run of ties, or entries that have no ties.
     fn split_at_ties(&mut self, search: &Search, unread: &mut Unread) -> Attempt<()> {
-        let Some(mut range) = unread.later.pop() else { return Ok(()) };
+        let Some(mut range) = unread.later.last().cloned() else { return Ok(()) };
         let (mut last, mut runs, mut has_stopped) = (Vec::new(), 0, false);
         self.view_index(&unread.snapshot, &search.scans[0].index, |view, _| {
             view.walk(&range, true, |entry| {
@@ -191,6 +191,7 @@ impl<'a> Execution<'a, '_> {
                 Ok(!has_stopped)
             })
         })?;
+        unread.later.pop();
         unread.progress.is_in_ties = runs == 1;
         if let (KeyRange::Between(start, _), true) = (&mut range, has_stopped) {
             let boundary = if runs == 1 { last } else { [&last, &AFTER_PREFIX[..]].concat() };
@@ -205,7 +206,7 @@ impl<'a> Execution<'a, '_> {
     /// Finds some primary keys of a union, without their rows. After the last one, it sorts them.
     fn unite_keys(&mut self, search: &Search, unread: &mut Unread) -> Attempt<()> {
         let Unread { snapshot, ranges: keys, united, .. } = unread;
-        let (number, mut range) = united.pop().ok_or(Declined::Value)?;
+        let (number, mut range) = united.last().cloned().ok_or(Declined::Value)?;
         let (earlier, mut last) = (keys.len(), None);
         if let KeyRange::Point(key) = &mut range {
             keys.push(KeyRange::Point(std::mem::take(key)));
@@ -218,6 +219,7 @@ impl<'a> Execution<'a, '_> {
                 })
             })?;
         }
+        united.pop();
         self.state.charge((keys.len() - earlier) * UNION_KEY_WORK)?;
         if let Some(last) = last {
             range.advance_past(&last, false);

@@ -224,7 +224,9 @@ impl<'a> Execution<'a, '_> {
             }
             &Source::Stored(number) => {
                 let snapshot: TableSnapshot = self.state.snapshots[number].clone().ok_or(Declined::NotInRowStore)?;
-                let rows = self.fetch(&snapshot, index, range, limit, backwards)?;
+                // Each uncached page makes the read start again, so it continues with a single row.
+                let rows =
+                    self.fetch(&snapshot, index, range, limit, backwards).inspect_err(|_| cursor.page_rows = 1)?;
                 cursor.is_last_page = rows.len() < limit;
                 rows
             }

@@ -317,7 +317,18 @@ impl<'a> Execution<'a, '_> {
         Ok(request)
     }
 
+    /// After `Declined::PageWait`, the execution can continue: an instruction changes nothing before it has read its pages.
     fn run_until_request(&mut self) -> Attempt<Option<Request<'a>>> {
+        let mut earlier_work = 0;
+        let outcome = self.run_instructions(&mut earlier_work);
+        if let Err(Declined::PageWait) = outcome {
+            (self.state.position, self.state.work) = (self.state.position - 1, earlier_work);
+        }
+        outcome
+    }
+
+    #[inline]
+    fn run_instructions(&mut self, earlier_work: &mut usize) -> Attempt<Option<Request<'a>>> {
         use Instruction::*;
         let (program, arena) = (self.state.program, self.state.arena);
         let code = &program.code;
@@ -327,7 +338,7 @@ impl<'a> Execution<'a, '_> {
             let state = &mut *self.state;
             state.charge(1)?;
             let instruction = &code.instructions[state.position];
-            state.position += 1;
+            (state.position, *earlier_work) = (state.position + 1, state.work);
             let request =
                 |call: &CallId, arguments, destination| self::Request { call: Some(*call), arguments, destination };
             let (mut jump, mut is_unfinished) = (None, false);

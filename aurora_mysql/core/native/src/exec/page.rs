@@ -21,7 +21,7 @@ const ENTRIES_PER_SEARCH: usize = 12;
 const COVERED_ROW_WORK: usize = 2;
 
 /// Holds the state that one page of a search leaves to the next.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Progress {
     /// How many more entries are only counted.
     to_count: usize,
@@ -68,7 +68,7 @@ struct PageReader<'a, 'r> {
     reading: &'r Reading,
     backwards: bool,
     index: &'r Index,
-    progress: &'r mut Progress,
+    progress: Progress,
     page: Page<'a>,
     max_rows: usize,
     size_bytes: usize,
@@ -82,6 +82,8 @@ struct PageReader<'a, 'r> {
 
 impl<'a> Page<'a> {
     /// Reads about `max_rows` rows, from the last of `ranges` on, and removes what it has read from the ranges.
+    ///
+    /// The arguments change only at the end, because the read may be abandoned at an uncached page.
     pub fn read(
         view: &IndexView,
         state: &State<'a>,
@@ -104,7 +106,7 @@ impl<'a> Page<'a> {
             reading,
             backwards: search.backwards && !progress.is_in_ties,
             index,
-            progress,
+            progress: progress.clone(),
             page,
             max_rows,
             size_bytes,
@@ -113,11 +115,15 @@ impl<'a> Page<'a> {
             resume,
             row,
         };
-        while let Some(range) = ranges.last_mut().filter(|_| !reader.is_full()) {
-            if reader.read_range(range)? {
-                ranges.pop();
-            }
+        let (mut untouched, mut rest) = (&ranges[..], None);
+        while !reader.is_full()
+            && let Some(mut range) = rest.take().or_else(|| untouched.split_off_last().cloned())
+        {
+            rest = (!reader.read_range(&mut range)?).then_some(range);
         }
+        ranges.truncate(untouched.len());
+        ranges.extend(rest);
+        *progress = reader.progress;
         Ok(reader.page)
     }
 }
@@ -210,7 +216,7 @@ impl<'a> PageReader<'a, '_> {
             self.resume = (self.progress.passed >= ENTRIES_PER_SEARCH).then_some(Resume::AfterRun);
             return Ok(());
         }
-        let (run, progress) = (self.find_run(entry)?, &mut *self.progress);
+        let (run, progress) = (self.find_run(entry)?, &mut self.progress);
         if reading.needed == Needed::Extremes {
             let group = key::take_prefix(run, reading.run_parts - 1).ok_or(Stop::Declined)?;
             if std::mem::take(&mut progress.has_minimum) && group == progress.group {

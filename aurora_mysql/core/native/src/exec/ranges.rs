@@ -173,7 +173,7 @@ impl<'a> State<'a> {
     fn is_ambiguous(&self, index: &Index, part: &KeyPart, at: Register) -> bool {
         let (Some(collation), Value::Text(text)) = (part.collation, self.registers[at]) else { return false };
         let snapshot = self.find_table(index.table).ok().and_then(|number| self.snapshots[number].as_ref());
-        let is_known = |table: &Table| table.has_exact_indexes() && table.is_built(index.number);
+        let is_known = |table: &Table| table.is_built(index.number);
         self.program.collations[collation].is_ambiguous(text)
             || snapshot.is_none_or(|it| !is_known(&it.table) || it.table.schema().is_ambiguous(index.number))
     }

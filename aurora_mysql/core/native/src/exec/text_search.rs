@@ -119,7 +119,8 @@ impl<'a> Execution<'a, '_> {
                 }
             }
         } else if let Some((probe, count)) = search.counted.as_mut().zip(search.statistics.counts.last_mut()) {
-            if !self.read_entries(probe, PAGE_ENTRIES, false, |_| *count += 1)? {
+            let earlier = *count;
+            if !self.read_entries(probe, PAGE_ENTRIES, false, |_| *count += 1).inspect_err(|_| *count = earlier)? {
                 search.counted = None;
             }
         } else if search.statistics.counts.len() < search.query.terms.len() {

@@ -11,6 +11,7 @@ use pyo3::types::{PyByteArray, PyList, PyTuple};
 use super::collation::parse_kind;
 use super::convert::{encode_row, to_object, to_tuple};
 use super::packet_batch::PacketBatch;
+use super::page_waits::MissedPages;
 use super::plan::Program;
 use super::quarantine::make_panic_error;
 use super::result::PacketEncoder;
@@ -27,6 +28,7 @@ use crate::exec::{MAX_WORK, StoredRow};
 use crate::ids::Lsn;
 use crate::panics::contain;
 use crate::result::EncodeError;
+use crate::store::page_waits::without_waiting;
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
 
@@ -233,8 +235,8 @@ impl Execution {
         transaction: Option<&Transaction>,
         is_on_worker: bool,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let mut run = || self.run_step(transaction, is_on_worker);
-        let outcome = if is_on_worker { py.detach(run) } else { run() };
+        let run = || self.run_step(transaction, is_on_worker);
+        let (outcome, missed) = if is_on_worker { (py.detach(run), None) } else { without_waiting(run) };
         self.with_state(|state| match outcome {
             Ok(Stop::Halted) => {
                 let rows = state.get_result().iter().map(|row| convert_row(py, row));
@@ -244,6 +246,7 @@ impl Execution {
             Ok(Stop::Request(call, arguments)) => (call, to_tuple(py, Values(&arguments))?).into_bound_py_any(py),
             Ok(Stop::Packets) => py.None().into_bound_py_any(py),
             Ok(Stop::Unencodable(error)) => Err(error.into()),
+            Err(Declined::PageWait) => (py.None(), (missed.map(MissedPages),)).into_bound_py_any(py),
             Err(Declined::Panic) => Err(make_panic_error(py)),
             Err(declined) => {
                 if let Declined::ManyRows = declined {

@@ -11,6 +11,7 @@ mod journal;
 mod literals;
 mod locks;
 mod packet_batch;
+mod page_waits;
 mod paused_operation;
 mod plan;
 mod postgresql;
@@ -30,7 +31,7 @@ mod write_set;
 mod writer;
 
 use pyo3::create_exception;
-use pyo3::exceptions::PyException;
+use pyo3::exceptions::{PyBlockingIOError, PyException};
 use pyo3::prelude::*;
 
 use crate::error::Error;
@@ -42,6 +43,7 @@ impl From<Error> for PyErr {
     fn from(error: Error) -> Self {
         match error {
             Error::Storage(message) => StoreError::new_err(message),
+            Error::Uncached => PyBlockingIOError::new_err("a page is not cached"),
             Error::Unstorable(message) => UnstorableError::new_err(message),
         }
     }
@@ -50,6 +52,9 @@ impl From<Error> for PyErr {
 #[pymodule]
 mod _native {
     use pyo3::prelude::*;
+
+    #[pymodule_export]
+    const STORE_FORMAT_VERSION: u32 = crate::store::cipher::FORMAT_VERSION;
 
     #[pymodule_export]
     use super::{
@@ -64,6 +69,7 @@ mod _native {
         journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
         literals::split_literals,
         locks::Locks,
+        page_waits::{MissedPages, call_without_waiting},
         plan::{Plan, Program},
         postgresql::{PostgresqlCodec, PostgresqlCommand, make_postgresql_template},
         quarantine::{StatementIdentity, watch_quarantine},
@@ -77,7 +83,7 @@ mod _native {
         rows::{Projection, Rows},
         session::Session,
         statement::{PreparedText, Statement, StatementCache},
-        store::{Filler, LoadedRows, SavedTable, Store, Table},
+        store::{Filler, Records, SavedTable, Store, Table},
         text_rows::TextRows,
         tls::{TlsConfig, TlsError, TlsSession},
         transaction::Transaction,

@@ -195,11 +195,11 @@ impl Session {
     fn try_keep_waiting(&self) -> bool {
         let runner = &mut self.lock().runner;
         runner.settings.flags.has_old_catalog = true;
-        matches!(runner.wait, Some(Wait::Lock { .. }))
+        matches!(runner.wait, Some(Wait::Retry { .. }))
     }
 
     fn get_waiting_owner(&self) -> Option<OwnerId> {
-        if let Some(Wait::Lock { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
+        if let Some(Wait::Retry { owner, .. }) = self.lock().runner.wait { Some(owner.id) } else { None }
     }
 
     fn lend_socket(

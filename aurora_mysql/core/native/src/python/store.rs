@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -18,9 +19,11 @@ use crate::columns::Column;
 use crate::error::Result;
 use crate::ids::Lsn;
 use crate::inverted::Splitter;
+use crate::rows::RowSet;
 use crate::store::cipher::Secret;
 use crate::store::definition::Origin;
-use crate::store::prune::PrunePosition;
+use crate::store::entry_buffer::EntryBuffer;
+use crate::store::load;
 use crate::store::record::{IndexPart, Record, Schema};
 use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
@@ -82,6 +85,10 @@ fn visit_rows(kinds: &[Kind], (count, buffers): &Batch, mut visit: impl FnMut(&[
     })
 }
 
+fn open_disk(file: &Bound<PyAny>) -> PyResult<Box<File>> {
+    Ok(Box::new(File::from(duplicate_descriptor(file)?)))
+}
+
 #[pyclass(frozen)]
 pub struct SavedTable(store::save::SavedTable);
 
@@ -100,7 +107,7 @@ pub struct Store(Arc<store::Store>);
 impl Store {
     #[new]
     fn new(py: Python, file: &Bound<PyAny>, secret: Vec<u8>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
-        let disk = Box::new(File::from(duplicate_descriptor(file)?));
+        let disk = open_disk(file)?;
         let store = py.detach(|| store::Store::open(disk, Secret(secret), cache_bytes, limit_bytes))?;
         store.discard_on_panic();
         Ok(Self(Arc::new(store)))
@@ -155,8 +162,18 @@ impl Store {
         py.detach(|| self.0.close());
     }
 
-    fn flush(&self, py: Python, horizon_lsn: Lsn) -> PyResult<usize> {
-        Ok(py.detach(|| self.0.flush(horizon_lsn))?)
+    #[pyo3(signature = (horizon_lsn, moves_all = false))]
+    fn flush(&self, py: Python, horizon_lsn: Lsn, moves_all: bool) -> PyResult<usize> {
+        Ok(py.detach(|| self.0.flush(horizon_lsn, moves_all))?)
+    }
+
+    fn merge(&self, py: Python, quiet_s: f64) -> PyResult<bool> {
+        Ok(py.detach(|| self.0.merge(Duration::from_secs_f64(quiet_s)))?)
+    }
+
+    #[getter]
+    fn has_partitions(&self) -> bool {
+        self.0.has_partitions()
     }
 
     fn set_file_limit(&self, limit_bytes: u64) {
@@ -190,7 +207,36 @@ pub struct Table {
     pub table: Arc<store::Table>,
 }
 
+/// Receives a primary key and its record.
+type Sink<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
+
 impl Table {
+    fn encode_record(&self, values: &[Value], is_loaded: bool, scratch: &mut Vec<u8>, sink: Sink) -> Result<()> {
+        scratch.clear();
+        let key_bytes = self.table.schema().encode(values, self.table.definition.shape(), is_loaded, scratch)?;
+        sink(&scratch[..key_bytes], &scratch[key_bytes..]);
+        Ok(())
+    }
+
+    fn encode_rows(&self, deleted: &RowSet, rows: &RowSet, sink: Sink) -> Result<()> {
+        let (mut values, mut scratch) = (Vec::new(), Vec::with_capacity(512));
+        for key in deleted.iter() {
+            scratch.clear();
+            self.table.schema().append_key(&mut scratch, 0, key)?;
+            sink(&scratch, Record::TOMBSTONE.0);
+        }
+        rows.iter().try_for_each(|row| {
+            values.clear();
+            values.extend(row);
+            self.encode_record(&values, false, &mut scratch, sink)
+        })
+    }
+
+    fn encode_batches(&self, batches: &[Batch], is_loaded: bool, sink: Sink) -> Result<()> {
+        let (kinds, scratch) = (&self.table.schema().kinds, &mut Vec::new());
+        batches.iter().try_for_each(|it| visit_rows(kinds, it, |row| self.encode_record(row, is_loaded, scratch, sink)))
+    }
+
     fn encode_key(&self, index: usize, values: &Bound<PyTuple>) -> PyResult<Vec<u8>> {
         if self.table.schema().indexes.get(index).is_none_or(|positions| values.len() > positions.len()) {
             return Err(PyValueError::new_err("the key doesn't match the index"));
@@ -250,17 +296,7 @@ impl Table {
         let (py, deleted, rows) = (rows.py(), to_row_set(deleted)?, to_row_set(rows)?);
         Ok(run_sized(py, rows.count_bytes(), || {
             let mut writes = Vec::with_capacity(deleted.len() + rows.len());
-            let (mut values, mut scratch) = (Vec::new(), Vec::with_capacity(512));
-            for key in deleted.iter() {
-                scratch.clear();
-                self.table.schema().append_key(&mut scratch, 0, key)?;
-                writes.push((scratch[..].into(), Record::TOMBSTONE.0.into()));
-            }
-            for row in rows.iter() {
-                values.clear();
-                values.extend(row);
-                writes.push(self.table.definition.encode(&values, &mut scratch)?);
-            }
+            self.encode_rows(&deleted, &rows, &mut |key, record| writes.push((key.into(), record.into())))?;
             self.store.apply(&self.table, writes, lsn, horizon_lsn);
             Result::Ok(())
         })?)
@@ -268,10 +304,8 @@ impl Table {
 
     fn apply_batch(&self, py: Python, batch: Batch, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
         py.detach(|| {
-            let (mut writes, mut scratch) = (Vec::with_capacity(batch.0), Vec::new());
-            visit_rows(&self.table.schema().kinds, &batch, |values| {
-                self.table.definition.encode(values, &mut scratch).map(|write| writes.push(write))
-            })?;
+            let mut writes = Vec::with_capacity(batch.0);
+            self.encode_batches(&[batch], false, &mut |key, record| writes.push((key.into(), record.into())))?;
             self.store.apply(&self.table, writes, lsn, horizon_lsn);
             Ok(())
         })
@@ -307,24 +341,43 @@ impl Table {
         Ok(Self { table: self.store.redefine(&self.table, schema, history, lsn)?, store: self.store.clone() })
     }
 
-    fn encode_for_load(&self, py: Python, batches: Vec<Batch>) -> PyResult<LoadedRows> {
-        let buffers = batches.iter().flat_map(|batch| &batch.1);
-        let size_bytes = buffers.map(|(_, fixed, strings)| fixed.len() + strings.len()).sum::<usize>();
-        let mut rows =
-            store::load::LoadedRows::with_capacity(batches.iter().map(|batch| batch.0).sum(), size_bytes * 3 / 2);
-        let kinds = &self.table.schema().kinds;
-        py.detach(|| batches.iter().try_for_each(|batch| visit_rows(kinds, batch, |row| rows.push(&self.table, row))))?;
-        Ok(LoadedRows(rows))
+    fn expect_bulk_rows(&self, rows: usize) {
+        self.table.expect_bulk_rows(rows);
     }
 
-    fn begin_load(&self) -> Filler {
-        Filler(Mutex::new(store::load::Filler::for_load(self.store.clone(), self.table.clone())))
+    fn collect(
+        &self,
+        records: &mut Records,
+        deleted: &Bound<PyAny>,
+        rows: &Bound<PyAny>,
+        batches: Vec<Batch>,
+    ) -> PyResult<()> {
+        let (py, deleted, rows) = (rows.py(), to_row_set(deleted)?, to_row_set(rows)?);
+        let mut push = |key: &[u8], record: &[u8]| records.0.push_pair(key, record);
+        Ok(py.detach(|| {
+            self.encode_rows(&deleted, &rows, &mut push).and(self.encode_batches(&batches, false, &mut push))
+        })?)
     }
 
-    fn begin_build(&self, py: Python, lsn: Lsn) -> PyResult<Filler> {
-        Ok(Filler(Mutex::new(
-            py.detach(|| store::load::Filler::for_build(self.store.clone(), self.table.clone(), lsn))?,
-        )))
+    fn ingest(&self, py: Python, records: &mut Records, lsn: Lsn, horizon_lsn: Lsn) -> PyResult<()> {
+        py.detach(|| self.store.ingest(&self.table, &mut records.0, lsn, horizon_lsn))?;
+        records.0.clear();
+        Ok(())
+    }
+
+    fn encode_for_load(&self, py: Python, batches: Vec<Batch>) -> PyResult<Records> {
+        let mut records = EntryBuffer::default();
+        py.detach(|| self.encode_batches(&batches, true, &mut |key, record| records.push_pair(key, record)))?;
+        Ok(Records(records))
+    }
+
+    fn begin_load(&self, scratch: &Bound<PyAny>) -> PyResult<Filler> {
+        Ok(load::Filler::for_load(self.store.clone(), self.table.clone(), open_disk(scratch)?)?.into())
+    }
+
+    fn begin_build(&self, py: Python, scratch: &Bound<PyAny>, lsn: Lsn) -> PyResult<Filler> {
+        let scratch = open_disk(scratch)?;
+        Ok(py.detach(|| load::Filler::for_build(self.store.clone(), self.table.clone(), scratch, lsn))?.into())
     }
 
     fn prefetch(&self, py: Python, index: usize, start: &[u8]) -> PyResult<Option<Vec<u8>>> {
@@ -334,13 +387,9 @@ impl Table {
         Ok(py.detach(|| self.store.prefetch(&self.table, index, start))?)
     }
 
-    fn prune(&self, py: Python, position: Option<PrunePosition>) -> PyResult<Option<PrunePosition>> {
-        Ok(py.detach(|| self.store.prune(&self.table, position))?)
-    }
-
     #[getter]
-    fn has_exact_indexes(&self) -> bool {
-        self.table.has_exact_indexes()
+    fn has_oversized_rows(&self) -> bool {
+        self.table.has_oversized_rows()
     }
 
     #[getter]
@@ -362,15 +411,40 @@ impl Table {
     }
 }
 
-#[pyclass(frozen)]
-pub struct LoadedRows(store::load::LoadedRows);
+#[pyclass]
+pub struct Records(EntryBuffer);
+
+#[pymethods]
+impl Records {
+    #[new]
+    fn new() -> Self {
+        Self(EntryBuffer::default())
+    }
+
+    #[getter]
+    fn size_bytes(&self) -> usize {
+        self.0.size_bytes()
+    }
+}
 
 #[pyclass(frozen)]
-pub struct Filler(Mutex<store::load::Filler>);
+pub struct Filler(Mutex<load::Filler>, Arc<load::Progress>);
+
+impl From<load::Filler> for Filler {
+    fn from(filler: load::Filler) -> Self {
+        let progress = filler.progress.clone();
+        Self(Mutex::new(filler), progress)
+    }
+}
 
 #[pymethods]
 impl Filler {
-    fn load(&self, py: Python, rows: &LoadedRows) -> PyResult<()> {
+    #[getter]
+    fn written_share(&self) -> f64 {
+        self.1.get_written_share()
+    }
+
+    fn load(&self, py: Python, rows: &Records) -> PyResult<()> {
         Ok(py.detach(|| self.0.lock().unwrap().load(&rows.0))?)
     }
 

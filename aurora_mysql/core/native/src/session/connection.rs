@@ -169,12 +169,12 @@ impl Connection {
         if !response.is_empty() {
             self.respond(core, response);
         }
-        matches!(self.runner.wait, Some(Wait::Lock { .. }))
+        matches!(self.runner.wait, Some(Wait::Retry { .. }))
     }
 
     /// Runs the first command of the input, unless it is incomplete or waits. Returns false if Python must take over.
     fn run_next(&mut self, core: &Core, response: &mut Vec<u8>, waker: Waker) -> bool {
-        match self.runner.poll_lock_wait(core) {
+        match self.runner.poll_wait(core) {
             Ok(is_waiting) if is_waiting || matches!(self.runner.wait, Some(Wait::Commit { .. })) => return true,
             Ok(_) => {}
             Err(error) => {
@@ -198,7 +198,7 @@ impl Connection {
         };
         match (result, &self.runner.wait) {
             (Err(reason), _) => self.declined = Some(reason),
-            (_, Some(Wait::Lock { .. })) => {}
+            (_, Some(Wait::Retry { .. })) => {}
             (_, Some(Wait::Commit { .. })) => {
                 // If the front doesn't get the confirmation, Python undoes the command.
                 if self.link.as_ref().and_then(Link::get_confirmation).is_some_and(|frame| !self.try_send(&frame)) {
@@ -240,7 +240,7 @@ impl Connection {
 
     /// Returns the record of the statement that waits for a lock or its commit, if there is one.
     pub fn describe_waiting(&self) -> Option<Record> {
-        let (Wait::Commit { statement, .. } | Wait::Lock { statement, .. }) = self.runner.wait.as_ref()?;
+        let (Wait::Commit { statement, .. } | Wait::Retry { statement, .. }) = self.runner.wait.as_ref()?;
         Some(self.runner.describe(statement, first_command(&self.input, self.request_bytes), self.runner.measure(0, 0)))
     }
 
@@ -255,7 +255,8 @@ impl Connection {
         self.runner.settings.flags.has_old_catalog = false;
         let submitted = self.runner.wait.take_if(|wait| matches!(wait, Wait::Commit { is_submitted: true, .. }));
         let (is_interruptible, declined) = match &self.runner.wait {
-            Some(Wait::Lock { .. }) => (true, Some(Declined::LockWait)),
+            Some(Wait::Retry { is_fetched: Some(_), .. }) => (true, Some(Declined::PageWait)),
+            Some(Wait::Retry { .. }) => (true, Some(Declined::LockWait)),
             Some(Wait::Commit { statement, .. }) => (!matches!(statement.action, Action::Commit), None),
             None => (false, self.declined.take()),
         };

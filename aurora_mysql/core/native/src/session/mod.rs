@@ -14,6 +14,7 @@ pub mod runner;
 pub mod statement;
 pub mod statistics;
 pub mod template;
+mod waits;
 mod worker;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -61,6 +62,7 @@ impl Mailbox {
 /// The native part of one instance.
 pub struct Core {
     pub shared: Shared,
+    wake: Arc<Wake>,
     pub sessions: RwLock<HashMap<SessionId, Arc<Mutex<Connection>>>>,
     pub workers: Arc<Pool>,
     pub commits: CommitQueue,
@@ -88,8 +90,10 @@ impl Core {
                 });
             }
         });
+        let wake = Arc::new(wake);
         Ok(Self {
-            shared: Shared::new(counters, wake),
+            wake: wake.clone(),
+            shared: Shared::new(counters, Box::new(move |woken, ended_views| wake(woken, ended_views))),
             sessions: RwLock::default(),
             workers,
             commits: CommitQueue::default(),

@@ -2,14 +2,14 @@
 
 use std::io::Write;
 use std::sync::Arc;
-use std::time::Instant;
 
 use foldhash::HashMap;
 
 use super::Core;
-use super::runner::{Runner, Wait, admit};
+use super::runner::{Runner, admit};
 use super::statement::{Action, Statement};
 use super::statistics::Source;
+use super::waits::run_or_wait;
 use crate::context::{Attempt, Declined, Written, require};
 use crate::exec::machine::read_clock;
 use crate::ids::{Lsn, TableId};
@@ -207,12 +207,11 @@ impl Runner {
         let context =
             Context::new(&core.shared, &handle, self.settings.flags, self.settings.lock_timeout.and(Some(waker)));
         context.seen_lsn.set(seen_lsn);
-        let result = plan.execute(&context, binding, started_us.unwrap_or(time_us), out);
+        let execute = || plan.execute(&context, binding, started_us.unwrap_or(time_us), out);
+        let (result, wait) = run_or_wait(core, &context, statement, self.allow_page_wait(waker), execute);
+        self.wait = wait;
         if context.is_queued.get() {
             self.session().first_attempt.1 = seen_lsn.or(context.awaited_row_lsn.get());
-            let owner = context.transaction().owner;
-            self.wait = Some(Wait::Lock { statement: statement.clone(), owner, since: Instant::now() });
-            return Err(Declined::LockWait);
         }
         result
     }

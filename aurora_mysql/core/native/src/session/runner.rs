@@ -1,7 +1,7 @@
 //! Runs one session's commands, without any I/O.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use bumpalo::Bump;
@@ -17,10 +17,11 @@ use super::protocol::{
 };
 use super::statement::{Action, Setting, Statement, StatementCache};
 use super::statistics::{Measurement, Record, Source};
+use super::waits::run_or_wait;
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
 use crate::literals::Query;
-use crate::locks::{Ending, Owner, WaitState, Waker};
+use crate::locks::{Owner, Waker};
 use crate::panics::contain;
 use crate::quarantine::{Entered, Identity};
 use crate::transaction::context::Context;
@@ -64,8 +65,18 @@ pub struct Effects {
 
 /// Why a command has no response yet.
 pub enum Wait {
-    Lock { statement: Arc<Statement>, owner: Owner, since: Instant },
-    Commit { statement: Arc<Statement>, written: Written, is_submitted: bool },
+    /// The command waits for pages if it has `is_fetched`, and otherwise for a lock.
+    Retry {
+        statement: Arc<Statement>,
+        owner: Owner,
+        since: Instant,
+        is_fetched: Option<Arc<AtomicBool>>,
+    },
+    Commit {
+        statement: Arc<Statement>,
+        written: Written,
+        is_submitted: bool,
+    },
 }
 
 /// Why a lock wait has ended its statement. The values are MySQL's error numbers.
@@ -90,7 +101,8 @@ pub struct Runner {
     pub effects: Effects,
     /// When the running or the last command arrived.
     pub started: Instant,
-    lock_wait_s: f64,
+    pub(super) lock_wait_s: f64,
+    pub(super) page_waits: usize,
     /// The commands come from a link, whose reports can't have most changes of the session's state.
     pub is_routed: bool,
     /// A routed command may run only if a reader could run it.
@@ -112,6 +124,7 @@ impl Runner {
             effects,
             started: Instant::now(),
             lock_wait_s: 0.0,
+            page_waits: 0,
             is_routed: false,
             allows_only_reads: false,
             is_replicated_read: false,
@@ -122,9 +135,10 @@ impl Runner {
     ///
     /// `waker` is the calling thread, which continues the command after a lock wait.
     pub fn run(&mut self, core: &Core, command: &[u8], out: &mut Vec<u8>, waker: Waker) -> Attempt<()> {
-        let resumed = self.wait.take().map(|(Wait::Lock { statement, .. } | Wait::Commit { statement, .. })| statement);
+        let resumed =
+            self.wait.take().map(|(Wait::Retry { statement, .. } | Wait::Commit { statement, .. })| statement);
         if resumed.is_none() {
-            (self.started, self.lock_wait_s) = (Instant::now(), 0.0);
+            (self.started, self.lock_wait_s, self.page_waits) = (Instant::now(), 0.0, 0);
         }
         if core.statistics.executing.fetch_add(1, Relaxed) > 0 {
             core.statistics.parallel_statements.fetch_add(1, Relaxed);
@@ -142,30 +156,6 @@ impl Runner {
         }
         self.cancel(core);
         result
-    }
-
-    /// Ends the command's lock wait if the lock was granted or refused, or its time is up. Returns whether it still waits.
-    pub fn poll_lock_wait(&mut self, core: &Core) -> Result<bool, WaitError> {
-        let Some(Wait::Lock { owner, since, .. }) = self.wait else { return Ok(false) };
-        let has_time = self.settings.lock_timeout.is_some_and(|timeout| since.elapsed() < timeout);
-        let ended = core.shared.change(|state| {
-            (!(has_time && state.locks.is_waiting(owner))).then(|| state.locks.end_wait(owner, Ending::Resumed))
-        });
-        let Some(state) = ended else { return Ok(true) };
-        self.lock_wait_s += since.elapsed().as_secs_f64();
-        match state {
-            Some(WaitState::Granted) | None => Ok(false),
-            Some(WaitState::Waiting) => Err(WaitError::Timeout),
-            Some(WaitState::Victim) => Err(WaitError::Deadlock),
-        }
-    }
-
-    /// Takes the command out of its lock's queue. Returns an error if the command has lost a deadlock meanwhile.
-    pub fn abandon_lock_wait(&mut self, core: &Core) -> Option<WaitError> {
-        let Some(Wait::Lock { owner, since, .. }) = self.wait else { return None };
-        let state = core.shared.change(|state| state.locks.end_wait(owner, Ending::Abandoned))?;
-        self.lock_wait_s += since.elapsed().as_secs_f64();
-        (state == WaitState::Victim).then_some(WaitError::Deadlock)
     }
 
     /// Undoes the running command. It must not be queued for a lock, and its commit must not have been submitted.
@@ -423,7 +413,7 @@ impl Runner {
             SessionResults { found_rows: self.effects.found_rows, last_insert_id: self.effects.last_insert_id };
         let handle =
             self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0, false));
-        let handle = &*self.transaction.insert(handle);
+        let (page_waker, handle) = (self.allow_page_wait(waker), &*self.transaction.insert(handle));
         let context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
         let status = status | describe_status(context.options);
         let mut sequence = 1;
@@ -435,12 +425,10 @@ impl Runner {
                 sequence = sequence.wrapping_add(1);
             }
         }
-        let (result, transaction) = (plan.execute(&context, values, out, sequence), context.transaction());
-        if context.is_queued.get() {
-            self.wait =
-                Some(Wait::Lock { statement: statement.clone(), owner: transaction.owner, since: Instant::now() });
-            return Err(Declined::LockWait);
-        }
+        let execute = || plan.execute(&context, values, out, sequence);
+        let (result, wait) = run_or_wait(core, &context, statement, page_waker, execute);
+        self.wait = wait;
+        let transaction = context.transaction();
         // Python decides whether a statement without tables starts a transaction.
         if result.is_ok() && transaction.is_new && !transaction.options.is_autocommit && transaction.tables.is_empty() {
             return Err(Declined::TransactionControl);

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use super::cipher::Secret;
 use super::definition::Origin;
 use super::disk::Disk;
+use super::entry_buffer::EntryBuffer;
 use super::load::Filler;
-use super::record::{IndexPart, Record, Schema};
+use super::record::{IndexPart, Record, Schema, Write};
 use super::scan::{KeyRange, Scan};
 use super::{Store, Table};
 use crate::error::Result;
@@ -117,6 +119,7 @@ struct Process {
     store: Arc<Store>,
     table: Arc<Table>,
     model: Model,
+    horizon_lsn: Lsn,
 }
 
 impl Process {
@@ -126,22 +129,24 @@ impl Process {
         if is_new {
             let table = store.create_table(make_schema(1))?;
             table.finish_load(Lsn(0));
-            return Ok(Self { store, table, model: Model { numbers: 1, ..Model::default() } });
+            return Ok(Self { store, table, model: Model { numbers: 1, ..Model::default() }, horizon_lsn: Lsn(0) });
         }
         let (_, tables) = store.read_saved()?;
         let model = saved.iter().find(|model| tables[0].note == model.lsn.to_le_bytes()).expect("the state was saved");
         let table = store.open_table(&tables[0], make_schema(model.numbers))?;
         store.finish_opening()?;
-        Ok(Self { store, table, model: model.clone() })
+        Ok(Self { store, table, model: model.clone(), horizon_lsn: Lsn(0) })
     }
 
     fn commit(&mut self, random: &mut Random) -> Result<()> {
-        let (mut writes, mut scratch) = (Vec::new(), Vec::new());
+        let mut writes = Vec::<Write>::new();
         for _ in 0..1 + random.below(60) {
             let (id, numbers) = (random.below(KEYS) as i128, vec![random.below(20) as i128; self.model.numbers]);
             let values =
                 [Value::Int(id), Value::Text(PADDING)].into_iter().chain(numbers.iter().copied().map(Value::Int));
-            let (key, record) = self.table.definition.encode(&values.collect::<Vec<_>>(), &mut scratch)?;
+            let (mut data, shape) = (Vec::new(), self.table.definition.shape());
+            let key_bytes = self.table.schema().encode(&values.collect::<Vec<_>>(), shape, false, &mut data)?;
+            let (key, record) = (data[..key_bytes].into(), data[key_bytes..].into());
             if random.below(5) == 0 {
                 self.model.rows.remove(&id);
                 writes.push((key, Record::TOMBSTONE.0.into()));
@@ -150,7 +155,15 @@ impl Process {
                 writes.push((key, record));
             }
         }
-        self.store.apply(&self.table, writes, Lsn(self.model.lsn), Lsn(0));
+        if random.below(2) == 0 {
+            self.table.expect_bulk_rows(writes.len());
+        }
+        if random.below(4) == 0 {
+            let mut records = EntryBuffer::default();
+            writes.iter().for_each(|(key, record)| records.push_pair(key, record));
+            return self.store.ingest(&self.table, &mut records, Lsn(self.model.lsn), self.horizon_lsn);
+        }
+        self.store.apply(&self.table, writes, Lsn(self.model.lsn), self.horizon_lsn);
         Ok(())
     }
 
@@ -167,10 +180,11 @@ impl Process {
     }
 
     fn build(&mut self, random: &mut Random) -> Result<()> {
-        let mut filler = Filler::for_build(self.store.clone(), self.table.clone(), Lsn(self.model.lsn))?;
+        let scratch = Box::new(Simulated::new(Vec::new(), usize::MAX));
+        let mut filler = Filler::for_build(self.store.clone(), self.table.clone(), scratch, Lsn(self.model.lsn))?;
         while filler.build()? {}
         self.commit(random)?;
-        self.store.flush(Lsn(self.model.lsn))?;
+        self.store.flush(Lsn(self.model.lsn), false)?;
         filler.finish()
     }
 
@@ -178,9 +192,10 @@ impl Process {
     fn run(&mut self, random: &mut Random, saved: &mut Vec<Model>) -> Result<()> {
         loop {
             self.model.lsn += 1;
-            match random.below(20) {
+            match random.below(24) {
                 0..10 => self.commit(random)?,
-                10..14 => drop(self.store.flush(Lsn(self.model.lsn.saturating_sub(random.below(3) as u64)))?),
+                10..14 => drop(self.store.flush(Lsn(self.model.lsn.saturating_sub(random.below(3) as u64)), false)?),
+                20.. => self.merge(random)?,
                 14 => self.alter(random.below(2) == 0)?,
                 15 | 16 if !self.table.is_built(1) => self.build(random)?,
                 15 | 16 => self.check()?,
@@ -197,20 +212,31 @@ impl Process {
         }
     }
 
+    fn merge(&self, random: &mut Random) -> Result<()> {
+        let quiet_time = if random.below(8) == 0 { Duration::ZERO } else { Duration::MAX };
+        (0..random.below(8)).try_for_each(|_| self.store.merge(quiet_time).map(drop))
+    }
+
     fn check(&self) -> Result<()> {
+        self.check_snapshot(&self.model, Lsn(u64::MAX))
+    }
+
+    fn check_snapshot(&self, model: &Model, lsn: Lsn) -> Result<()> {
         for index in (0..2).filter(|&index| self.table.is_built(index)) {
             let (ranges, mut found) = (&[KeyRange::Between(Vec::new(), vec![key::END])], Vec::new());
-            let scan = Scan { index, ranges, lsn: Lsn(u64::MAX), limit: usize::MAX, ..Scan::default() };
+            let scan = Scan { index, ranges, lsn, limit: usize::MAX, backwards: model.lsn % 2 == 1, ..Scan::default() };
             let cost = self.store.visit(&self.table, &scan, |_, row| {
                 let mut numbers =
                     Values(row).filter_map(|value| if let Value::Int(n) = value { Some(n) } else { None });
                 found.push((numbers.next().unwrap(), numbers.collect::<Vec<_>>()));
                 true
             })?;
-            let mut expected: Vec<_> = self.model.rows.clone().into_iter().collect();
+            let mut expected: Vec<_> = model.rows.clone().into_iter().collect();
             expected.sort_by_key(|(_, numbers)| numbers.last().copied().filter(|_| index == 1));
-            // On a busy machine, a scan may decline because its reads took too long.
-            assert!(found == expected || (cost.is_none() && expected.starts_with(&found)), "index {index}");
+            if scan.backwards {
+                expected.reverse();
+            }
+            assert!(cost.is_some() && found == expected, "index {index}");
         }
         Ok(())
     }
@@ -221,7 +247,7 @@ fn make_saved_file(random: &mut Random) -> (Vec<u8>, Vec<Model>) {
     let disk = Simulated::new(Vec::new(), usize::MAX);
     let mut process = Process::open(&disk, &[]).unwrap();
     (0..30).try_for_each(|_| process.commit(random)).unwrap();
-    process.store.flush(Lsn(0)).unwrap();
+    process.store.flush(Lsn(0), false).unwrap();
     process.store.save("", &[(process.table.clone(), 0u64.to_le_bytes().into())], false).unwrap();
     (disk.recover(random, false), vec![process.model])
 }
@@ -241,6 +267,33 @@ fn the_last_saved_state_survives_a_crash() {
             let keeps_all = random.below(3) == 0;
             content = disk.recover(random, keeps_all);
         }
+    }
+}
+
+#[test]
+fn every_open_snapshot_sees_its_rows_during_bulk_writes_and_merges() {
+    for seed in 0..4 {
+        let (random, disk) = (&mut Random(seed), Simulated::new(Vec::new(), usize::MAX));
+        let (mut process, mut open, mut had_partitions) = (Process::open(&disk, &[]).unwrap(), Vec::new(), false);
+        for lsn in 1..80 {
+            process.model.lsn = lsn;
+            process.commit(random).unwrap();
+            open.push(process.model.clone());
+            match random.below(8) {
+                0 => process.horizon_lsn = Lsn(open[random.below(open.len())].lsn),
+                1 => process.horizon_lsn = Lsn(lsn),
+                2 | 3 => drop(process.store.flush(process.horizon_lsn, random.below(2) == 0).unwrap()),
+                _ => process.merge(random).unwrap(),
+            }
+            open.retain(|model| model.lsn >= process.horizon_lsn.0);
+            let model = &open[random.below(open.len())];
+            process.check_snapshot(model, Lsn(model.lsn)).unwrap();
+            had_partitions |= process.store.has_partitions();
+        }
+        process.store.flush(Lsn(u64::MAX), false).unwrap();
+        while process.store.merge(Duration::ZERO).unwrap() {}
+        process.check().unwrap();
+        assert!(had_partitions && process.store.get_snapshot().list_trees().unwrap().len() == 2);
     }
 }
 

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::record::{IndexKeys, Record, Schema, Write};
+use super::entry_codec::EntryCodec;
+use super::record::{IndexKeys, Record, Schema};
 use crate::error::{Error, Result};
-use crate::value::{Value, Values};
+use crate::value::Values;
 
 /// The id of the primary key is 0.
 pub type IndexId = usize;
@@ -30,11 +31,8 @@ pub struct History {
     added_values: BTreeMap<ColumnId, Vec<u8>>,
     /// The indexes that may lack entries of earlier rows.
     pub unbuilt: BTreeSet<IndexId>,
-    /// Every index entry in the file belongs to a row in the file. Earlier releases neither ensure nor save this.
-    #[serde(default)]
-    pub has_exact_indexes: bool,
-    /// The indexes for which `Schema::is_ambiguous` holds. The set is complete only with `has_exact_indexes`.
-    #[serde(default)]
+    pub has_oversized_rows: bool,
+    /// The indexes for which `Schema::is_ambiguous` holds.
     pub ambiguous: BTreeSet<IndexId>,
 }
 
@@ -49,7 +47,7 @@ impl History {
     pub fn new(schema: &Schema) -> Self {
         let shape = Shape { columns: (0..schema.width).collect(), indexes: (1..schema.indexes.len()).collect() };
         let (added_values, unbuilt, ambiguous) = Default::default();
-        Self { shapes: vec![shape], added_values, unbuilt, has_exact_indexes: true, ambiguous }
+        Self { shapes: vec![shape], added_values, unbuilt, has_oversized_rows: false, ambiguous }
     }
 
     /// Records a schema change. An added column comes with its encoded value.
@@ -116,6 +114,8 @@ pub struct Definition {
     pub schema: Schema,
     pub history: History,
     mappings: Vec<Mapping>,
+    codecs: Vec<Option<EntryCodec>>,
+    can_compute_keys: bool,
 }
 
 impl Definition {
@@ -138,7 +138,32 @@ impl Definition {
             Ok(Mapping { columns: columns.transpose()?, is_prefix: current.columns.starts_with(&shape.columns), keys })
         };
         let mappings = history.shapes.iter().map(map).collect::<Result<_>>()?;
-        Ok(Self { schema, history, mappings })
+        let codecs = (0..schema.indexes.len()).map(|number| EntryCodec::new(&schema, number)).collect();
+        Ok(Self { can_compute_keys: schema.can_compute_keys(), schema, history, mappings, codecs })
+    }
+
+    pub(super) fn get_codec(&self, number: usize) -> Option<&EntryCodec> {
+        self.codecs[number].as_ref()
+    }
+
+    /// Returns the form in which the file has what `join_entry` returns.
+    pub fn encode_entry<'a>(
+        &self,
+        number: usize,
+        index_key: &[u8],
+        key: &[u8],
+        buffers: &'a mut [Vec<u8>; 2],
+    ) -> &'a [u8] {
+        let [entry, stored] = buffers;
+        index_key.clone_into(entry);
+        entry.extend_from_slice(key);
+        entry.extend((index_key.len() as u16).to_le_bytes());
+        self.get_codec(number).map_or(entry, |codec| codec.encode(entry, stored))
+    }
+
+    /// Returns the form in which the file has a record.
+    pub fn shrink<'a>(&self, record: Record<'a>, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        if self.can_compute_keys { record.remove_keys(buffer) } else { record.0 }
     }
 
     pub fn get_index_id(&self, number: usize) -> IndexId {
@@ -151,12 +176,6 @@ impl Definition {
 
     pub fn shape(&self) -> u8 {
         (self.mappings.len() - 1) as u8
-    }
-
-    pub fn encode(&self, values: &[Value], scratch: &mut Vec<u8>) -> Result<Write> {
-        scratch.clear();
-        let key_bytes = self.schema.encode(values, self.shape(), false, scratch)?;
-        Ok((scratch[..key_bytes].into(), scratch[key_bytes..].into()))
     }
 
     /// Returns the record's row in the current columns, or `None` if it was too large to store.
@@ -188,10 +207,8 @@ impl Definition {
         if record.is_deleted() {
             return Some(IndexKeys::default());
         }
-        match self.mappings[record.shape()].keys[number - 1] {
-            Some(position) => record.index_keys().nth(position),
-            None => self.schema.compute_keys(number, self.read_row(record, &mut Vec::new())?).ok(),
-        }
+        let stored = self.mappings[record.shape()].keys[number - 1].and_then(|at| record.index_keys().nth(at));
+        stored.or_else(|| self.schema.compute_keys(number, self.read_row(record, &mut Vec::new())?).ok())
     }
 
     pub fn has_index_key(&self, record: Record, number: usize, key: &[u8]) -> bool {

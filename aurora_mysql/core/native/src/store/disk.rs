@@ -3,11 +3,13 @@
 use std::ffi::{c_int, c_uint};
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
-use rustix::io::Errno;
+use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// What the store needs of a file. Tests supply one that loses and tears writes.
 pub trait Disk: Send + Sync + 'static {
@@ -16,6 +18,16 @@ pub trait Disk: Send + Sync + 'static {
     fn measure(&self) -> io::Result<u64>;
     fn truncate(&self, length: u64) -> io::Result<()>;
     fn sync(&self) -> io::Result<()>;
+
+    /// Like `read`, but returns false instead of waiting for the device.
+    fn try_read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
+        self.read(offset, out).map(|()| true)
+    }
+
+    /// Gives the space of bytes that won't be read again back to the file system, if that can take it.
+    fn free(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
 
     /// Does most of the next sync's work slowly, for as long as `has_time`. This makes nothing durable.
     fn write_back(&self, _has_time: &dyn Fn() -> bool) -> io::Result<()> {
@@ -41,6 +53,23 @@ unsafe extern "C" {
 impl Disk for File {
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.read_exact_at(out, offset)
+    }
+
+    fn try_read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
+        match preadv2(self, &mut [io::IoSliceMut::new(out)], offset, ReadWriteFlags::NOWAIT) {
+            Ok(count) => Ok(count == out.len()),
+            Err(Errno::AGAIN | Errno::INTR) => Ok(false),
+            // Some file systems, such as tmpfs, lack the flag. A real error comes up again.
+            Err(_) => Disk::read(self, offset, out).map(|()| true),
+        }
+    }
+
+    fn free(&self, range: Range<u64>) -> io::Result<()> {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        match fallocate(self, flags, range.start, range.end - range.start) {
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
+            freed => Ok(freed?),
+        }
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {

@@ -3,26 +3,26 @@
 //! The counts ignore snapshots, and include the entries of replaced and deleted rows, which a scan must pass too.
 
 use std::hash::BuildHasher;
-use std::ops::Bound;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
-use redb::{ReadableTable, ReadableTableMetadata};
 
-use super::file::READ_TIME;
+use super::page_waits::{PAGES_READ, catch_miss};
+use super::reader::run_read;
+use super::recent::Recent;
 use super::scan::KeyRange;
-use super::trees::{Tree, TreeId};
 use super::{Store, Table};
 use crate::error::Result;
+use crate::ids::Lsn;
 use crate::key;
 
 /// Counting fewer entries again is cheap, and small ranges change quickly.
 const MIN_CACHED_ENTRIES: usize = 512;
 const MAX_CACHED: usize = 256;
 const MAX_AGE: Duration = Duration::from_secs(2);
-/// A range whose pages take longer to read from the disk counts as a large one.
-const MAX_READ_TIME: Duration = Duration::from_millis(5);
+/// A range counts as a large one if this many of its pages are not in the cache.
+const MAX_PAGES: usize = 2048;
 /// The rows per key are averaged over this many keys from each end of an index, and counted up to the second number.
 const SAMPLED_KEYS: usize = 24;
 const MAX_SAMPLED_ENTRIES: usize = 128;
@@ -61,15 +61,10 @@ impl EstimateCache {
 }
 
 impl Store {
-    fn open_index(&self, table: &Table, index: usize) -> Result<Option<Arc<Tree>>> {
-        let snapshot = self.snapshot.read().unwrap().clone();
-        snapshot.tree(TreeId(table.data.id, table.definition.get_index_id(index)))
-    }
-
     /// Returns about how many rows a table has. A recently updated row counts twice.
     pub fn estimate_rows(&self, table: &Table) -> Result<usize> {
         let recent = table.data.memtable.read().unwrap().rows.len();
-        Ok(recent + self.open_index(table, 0)?.map_or(Ok(0), |tree| tree.len())? as usize)
+        Ok(recent + catch_miss(|| self.get_snapshot().tree(table.locate(0))?.count_keys())??)
     }
 
     /// Counts the entries of a range up to `limit`. Returns `None` if the index can't be read.
@@ -83,9 +78,9 @@ impl Store {
         if let Some(cached) = cached.filter(|it| it.rows >= limit || !it.is_lower_bound) {
             return Ok(Some(cached.rows.min(limit)));
         }
-        let (mut count, max_read_time) = (0, READ_TIME.get() + MAX_READ_TIME);
+        let (mut count, max_pages) = (0, PAGES_READ.get() + MAX_PAGES);
         self.visit_keys(table, index, start, end, false, |_| {
-            count = if READ_TIME.get() > max_read_time && count > MAX_SAMPLED_ENTRIES { limit } else { count + 1 };
+            count = if PAGES_READ.get() > max_pages && count > MAX_SAMPLED_ENTRIES { limit } else { count + 1 };
             count < limit
         })?;
         if count >= MIN_CACHED_ENTRIES {
@@ -101,8 +96,8 @@ impl Store {
             return Ok(cached.rows);
         }
         let (mut start, mut end, mut keys, mut entries) = (vec![key::AFTER_NULL], vec![key::END], 0, 0);
-        let (mut has_large_key, max_read_time) = (false, READ_TIME.get() + MAX_READ_TIME);
-        while keys < 2 * SAMPLED_KEYS && (keys == 0 || READ_TIME.get() < max_read_time) {
+        let (mut has_large_key, max_pages) = (false, PAGES_READ.get() + MAX_PAGES);
+        while keys < 2 * SAMPLED_KEYS && PAGES_READ.get() < max_pages {
             let (backwards, mut prefix, mut count) = (keys % 2 == 1, None, 0);
             self.visit_keys(table, index, &start, &end, backwards, |entry| {
                 let is_same = entry.starts_with(
@@ -140,30 +135,8 @@ impl Store {
         if start >= end {
             return Ok(());
         }
-        let (memtable, bounds) = (table.data.memtable.read().unwrap(), (Bound::Included(start), Bound::Excluded(end)));
-        let mut recent: Box<dyn DoubleEndedIterator<Item = &[u8]>> = if index == 0 {
-            Box::new(memtable.rows.range::<[u8], _>(bounds).map(|(key, _)| &**key))
-        } else {
-            let entries = memtable.indexes.get(table.definition.get_index_id(index)).into_iter();
-            Box::new(entries.flat_map(|it| it.range::<[u8], _>(bounds)).map(|(entry, _)| &**entry))
-        };
-        let mut recent = std::iter::from_fn(|| if backwards { recent.next_back() } else { recent.next() }).peekable();
-        if let Some(tree) = self.open_index(table, index)? {
-            let mut stored = tree.range(start..end)?;
-            while let Some(entry) = if backwards { stored.next_back() } else { stored.next() } {
-                let (key, _) = entry?;
-                let key = key.value();
-                while let Some(other) = recent.next_if(|&other| if backwards { other >= key } else { other <= key }) {
-                    if other != key && !accept(other) {
-                        return Ok(());
-                    }
-                }
-                if !accept(key) {
-                    return Ok(());
-                }
-            }
-        }
-        recent.all(accept);
-        Ok(())
+        let (snapshot, recent) = (self.get_snapshot(), Recent { table, lsn: Lsn(u64::MAX), is_empty: false });
+        let visit = |key: &[u8], _: Option<&[u8]>, _: Option<&[u8]>| Ok(accept(key));
+        run_read(|| recent.merge(index, &*snapshot.tree(table.locate(index))?, start..end, backwards, visit)).map(drop)
     }
 }

@@ -6,26 +6,23 @@
 //!
 //! Unencrypted clusters use the cipher too, because redb does not verify checksums when it reads a page.
 
-use std::cell::Cell;
 use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
 
 use redb::{BackendError, StorageBackend};
 
 use super::cipher::{Cipher, PAGE_BYTES, ROOT_BYTES, SEAL_BYTES, SavedState, Seal, Secret};
 use super::disk::Disk;
+use super::page_waits::{MissedPages, PAGES_READ, abandon_read, must_not_wait};
 
 const PAGE: u64 = PAGE_BYTES as u64;
 const HEADER_PAGES: u64 = 2;
 const GROUP_PAGES: u64 = (PAGE_BYTES / SEAL_BYTES) as u64;
-
-thread_local! {
-    /// The total time that this thread has spent reading the file.
-    pub static READ_TIME: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-}
+/// If the kernel still lacks a page after this many reads, its file system can't say what is cached.
+const MAX_FETCHES: usize = 8;
 
 pub struct EncryptedFile {
     disk: Box<dyn Disk>,
@@ -41,6 +38,8 @@ pub struct EncryptedFile {
     /// A write that would grow the file beyond this size fails.
     pub limit_bytes: AtomicU64,
     pub pages_read: AtomicU64,
+    /// Otherwise, every thread waits for the disk (see `page_waits.rs`).
+    pub reports_misses: AtomicBool,
 }
 
 impl EncryptedFile {
@@ -64,6 +63,7 @@ impl EncryptedFile {
             size_bytes: size_bytes.into(),
             limit_bytes: limit_bytes.into(),
             pages_read: 0.into(),
+            reports_misses: false.into(),
         }))
     }
 
@@ -95,13 +95,41 @@ impl EncryptedFile {
         if self.is_closed.load(SeqCst) { Err(io::Error::other("the file is closed")) } else { Ok(()) }
     }
 
-    fn read_page(&self, number: u64, page: &mut [u8]) -> io::Result<()> {
-        let (mut seal, (seal_at, page_at), start) = (Seal::default(), locate(number), Instant::now());
-        let read = self.disk.read(seal_at, &mut seal).and_then(|()| self.disk.read(page_at, page));
-        READ_TIME.set(READ_TIME.get() + start.elapsed());
+    fn may_wait(&self) -> bool {
+        !(must_not_wait() && self.reports_misses.load(Relaxed))
+    }
+
+    /// Has the kernel cache some pages. If that fails, all later reads wait, so that the next one reports the error.
+    pub(super) fn fetch(&self, mut numbers: Range<u64>) {
+        let mut page = [0; PAGE_BYTES];
+        let mut try_fetch = |number| {
+            // A save may have cut the page off since it was missed.
+            [true, false]
+                .into_iter()
+                .all(|may_wait| matches!(self.read_sealed(number, &mut page, may_wait), Ok(Some(_))))
+                || number * PAGE >= self.state.lock().unwrap().logical_bytes
+        };
+        if !numbers.all(|number| (0..MAX_FETCHES).any(|_| try_fetch(number))) {
+            self.reports_misses.store(false, Relaxed);
+        }
+    }
+
+    /// Reads an encrypted page and returns its seal, unless that needs a wait.
+    fn read_sealed(&self, number: u64, page: &mut [u8], may_wait: bool) -> io::Result<Option<Seal>> {
+        let (mut seal, (seal_at, page_at)) = (Seal::default(), locate(number));
+        let read =
+            |at, out| if may_wait { self.disk.read(at, out).map(|()| true) } else { self.disk.try_read(at, out) };
+        Ok((read(page_at, page)? && read(seal_at, &mut seal)?).then_some(seal))
+    }
+
+    /// Returns false if the page is not cached and the thread must not wait.
+    fn read_page(&self, number: u64, page: &mut [u8]) -> io::Result<bool> {
+        let describe = |error| io::Error::other(format!("page {number} can't be read: {error}"));
+        let Some(seal) = self.read_sealed(number, page, self.may_wait()).map_err(describe)? else { return Ok(false) };
+        PAGES_READ.set(PAGES_READ.get() + 1);
         self.pages_read.fetch_add(1, Relaxed);
-        read.map_err(|error| io::Error::other(format!("page {number} can't be read: {error}")))?;
-        self.cipher.open(number, page, &seal).ok_or_else(|| io::Error::other(format!("page {number} is damaged")))
+        self.cipher.open(number, page, &seal).ok_or_else(|| io::Error::other(format!("page {number} is damaged")))?;
+        Ok(true)
     }
 
     fn write_page(&self, number: u64, content: &[u8; PAGE_BYTES]) -> io::Result<()> {
@@ -177,14 +205,21 @@ impl StorageBackend for Backend {
             out.copy_from_slice(&self.0.state.lock().unwrap().root[offset as usize..][..out.len()]);
             return Ok(());
         }
-        for (number, page) in (find_first_page(offset, out.len())?..).zip(out.chunks_mut(PAGE_BYTES)) {
-            self.0.read_page(number, page)?;
+        let numbers = find_first_page(offset, out.len())?..(offset + out.len() as u64) / PAGE;
+        for (number, page) in numbers.clone().zip(out.chunks_mut(PAGE_BYTES)) {
+            if !self.0.read_page(number, page)? {
+                abandon_read(MissedPages { file: self.0.clone(), numbers });
+            }
         }
         Ok(())
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.check_open()?;
+        if !self.0.may_wait() {
+            // redb's readers try to write changed pages to make room. If that fails, they evict an unchanged page.
+            return Err(io::Error::from(io::ErrorKind::WouldBlock).into());
+        }
         if offset as usize + data.len() <= ROOT_BYTES {
             self.0.state.lock().unwrap().root[offset as usize..][..data.len()].copy_from_slice(data);
             return Ok(());

@@ -1,130 +1,127 @@
 //! Fills the trees of a new table, and those of the indexes that a schema change has added. Commits continue meanwhile.
 //! It also fills the cache after a start.
 
-use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use redb::ReadableTable;
-
+use super::bloom::KeyHash;
 use super::definition::UNINDEXABLE;
+use super::disk::Disk;
 use super::entry_buffer::EntryBuffer;
-use super::record::{Record, join_entry, split_entry};
+use super::record::{Record, split_entry};
 use super::sorter::{Run, Sorter};
-use super::trees::{DUPLICATE_KEY, TreeId, insert_entries, insert_loaded};
+use super::trees::EVERYTHING;
+use super::writer::{Pair, insert_missing, insert_with_room};
 use super::{Store, Table};
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::ids::Lsn;
-use crate::value::Value;
 
-/// Index entries become sorted runs when they take this much memory.
+/// Rows and index entries become sorted runs when they take this much memory.
 const MAX_BUFFERED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 32 << 20 };
-/// Entries are added to their index in transactions of this size.
-const WRITE_BYTES: usize = 4 << 20;
+/// They are added to their tree in transactions of this size.
+const WRITE_BYTES: usize = if cfg!(test) { 8 << 10 } else { 4 << 20 };
 /// One step of an index build or a prefetch reads this much.
 const STEP_BYTES: usize = if cfg!(test) { 16 << 10 } else { 8 << 20 };
+const DUPLICATE_KEY: Error = Error::Unstorable("several rows have the same primary key");
 
-/// Encoded rows of a load.
+/// Counts the keys that a filler has collected for all trees, and those that it has written.
 #[derive(Default)]
-pub struct LoadedRows {
-    data: Vec<u8>,
-    /// Where each row's key begins, where its record begins, and where that ends.
-    spans: Vec<[usize; 3]>,
+pub struct Progress {
+    collected: AtomicUsize,
+    written: AtomicUsize,
 }
 
-impl LoadedRows {
-    pub fn with_capacity(rows: usize, size_bytes: usize) -> Self {
-        Self { data: Vec::with_capacity(size_bytes), spans: Vec::with_capacity(rows) }
-    }
-
-    pub fn push(&mut self, table: &Table, values: &[Value]) -> Result<()> {
-        let start = self.data.len();
-        let key_bytes = table.schema().encode(values, table.definition.shape(), true, &mut self.data)?;
-        self.spans.push([start, start + key_bytes, self.data.len()]);
-        Ok(())
-    }
-
-    fn sort(&self) -> Result<Vec<(&[u8], &[u8])>> {
-        let split = |&[key, record, end]: &[usize; 3]| (&self.data[key..record], &self.data[record..end]);
-        let mut writes: Vec<_> = self.spans.iter().map(split).collect();
-        if !writes.is_sorted_by(|a, b| a.0 < b.0) {
-            writes.sort_by_key(|write| write.0);
-            if writes.windows(2).any(|pair| pair[0].0 == pair[1].0) {
-                return Err(DUPLICATE_KEY);
-            }
-        }
-        Ok(writes)
+impl Progress {
+    pub fn get_written_share(&self) -> f64 {
+        self.written.load(Relaxed) as f64 / self.collected.load(Relaxed).max(1) as f64
     }
 }
 
-/// Fills a table's unfinished indexes. It leaves out the rows that a flush has written meanwhile.
+/// The unwritten keys of one index: those in memory, and the sorted runs.
+#[derive(Default)]
+struct Pending {
+    number: usize,
+    buffer: EntryBuffer,
+    runs: Vec<Run>,
+}
+
+/// Fills a table's unfinished trees, each of which has one partition. The rows of commits take precedence.
 pub struct Filler {
     store: Arc<Store>,
     table: Arc<Table>,
-    /// The number of each index, and its entries: those in memory, and the sorted runs.
-    entries: Vec<(usize, EntryBuffer, Vec<Run>)>,
+    rows: Pending,
+    indexes: Vec<Pending>,
     sorter: Sorter,
-    /// The last row that a build has read.
-    last_key: Option<Vec<u8>>,
+    /// The last row that a load has written, or the next one that a build reads.
+    position: Vec<u8>,
+    buffers: [Vec<u8>; 2],
+    pub progress: Arc<Progress>,
 }
 
 impl Filler {
-    /// Prepares the load of a new table.
-    pub fn for_load(store: Arc<Store>, table: Arc<Table>) -> Self {
-        let entries =
-            (1..table.schema().indexes.len()).map(|number| (number, EntryBuffer::default(), Vec::new())).collect();
-        Self { sorter: Sorter::new(store.clone(), table.clone()), store, table, entries, last_key: None }
+    /// Prepares the load of a new table. `scratch` is an empty temporary file.
+    pub fn for_load(store: Arc<Store>, table: Arc<Table>, scratch: Box<dyn Disk>) -> Result<Self> {
+        let indexes = (1..table.schema().indexes.len()).map(|number| Pending { number, ..<_>::default() }).collect();
+        let (rows, position, buffers, progress) = Default::default();
+        Ok(Self { store, table, rows, indexes, sorter: Sorter::new(scratch)?, position, buffers, progress })
     }
 
     /// Prepares the build of the indexes that a table has got up to the commit `lsn`.
-    pub fn for_build(store: Arc<Store>, table: Arc<Table>, lsn: Lsn) -> Result<Self> {
+    pub fn for_build(store: Arc<Store>, table: Arc<Table>, scratch: Box<dyn Disk>, lsn: Lsn) -> Result<Self> {
         // The memtable has no entries for the versions that an earlier definition wrote.
-        store.flush_tables(std::slice::from_ref(&table), lsn)?;
-        let mut filler = Self::for_load(store, table);
-        filler.entries.retain(|(number, ..)| !filler.table.is_built(*number));
+        let writing = store.write_lock.lock();
+        store.flush_tables(std::slice::from_ref(&table), lsn, lsn)?;
+        drop(writing);
+        let mut filler = Self::for_load(store, table, scratch)?;
+        filler.indexes.retain(|index| !filler.table.is_built(index.number));
         Ok(filler)
     }
 
-    /// Writes a part of the table's initial rows to the file.
-    pub fn load(&mut self, rows: &LoadedRows) -> Result<()> {
-        let writes = rows.sort()?;
-        if !writes.is_empty() {
-            self.store
-                .write_table(&self.table, |transaction| insert_loaded(transaction, self.table.data.id, &writes))?;
+    /// Takes a part of the table's initial records. As long as the parts arrive in key order, they need no sorting.
+    pub fn load(&mut self, records: &EntryBuffer) -> Result<()> {
+        let is_in_order = self.rows.buffer.len() == 0 && self.rows.runs.is_empty();
+        for (key, record) in records.list_pairs() {
+            self.table.note_record(Record(record));
+            self.collect(key, Record(record))?;
+            self.rows.buffer.push_pair(key, self.table.definition.shrink(Record(record), &mut self.buffers[0]));
         }
-        writes.into_iter().try_for_each(|(key, record)| self.collect(key, Record(record)))?;
+        if is_in_order && [&self.position[..]].into_iter().chain(records.list_keys()).is_sorted() {
+            self.write(0, &self.rows.buffer, false)?;
+            self.rows.buffer.clear();
+            records.list_pairs().next_back().inspect(|(last, _)| self.position = last.to_vec());
+        }
         self.spill_if_full()
     }
 
     /// Reads some of the table's rows for a build. Returns false when none is left.
     pub fn build(&mut self) -> Result<bool> {
-        let snapshot = self.store.snapshot.read().unwrap().clone();
-        let Some(tree) = snapshot.tree(TreeId(self.table.data.id, 0))? else { return Ok(false) };
+        let tree = self.store.get_snapshot().tree(self.table.locate(0))?;
         // The file may have records of a later shape.
         if !self.table.is_current() {
             return Ok(false);
         }
-        let (start, mut read_bytes) = (self.last_key.take(), 0);
-        for entry in tree.range((start.as_deref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))? {
-            let (key, record) = entry?;
-            self.collect(key.value(), Record(record.value()))?;
-            read_bytes += key.value().len() + record.value().len();
+        let (start, mut read_bytes) = (std::mem::replace(&mut self.position, EVERYTHING.end.to_vec()), 0);
+        let is_done = tree.walk(&start..EVERYTHING.end, false, |key, record| {
             if read_bytes >= STEP_BYTES {
-                self.last_key = Some(key.value().to_vec());
-                break;
+                self.position = key.to_vec();
+                return Ok(false);
             }
-        }
-        // An open snapshot keeps redb from reusing pages.
-        drop((tree, snapshot));
+            read_bytes += key.len() + record.len();
+            self.collect(key, Record(record)).map(|()| true)
+        })?;
+        // An open tree keeps redb from reusing pages.
+        drop(tree);
         self.spill_if_full()?;
-        Ok(self.last_key.is_some())
+        Ok(!is_done)
     }
 
-    /// Completes the indexes.
+    /// Writes all that was collected.
     pub fn finish(&mut self) -> Result<()> {
-        for (number, buffer, runs) in std::mem::take(&mut self.entries) {
-            self.write_index(number, buffer, runs)?;
-        }
-        // No write was skipped, because a table never becomes current again.
+        let all: Vec<_> = [std::mem::take(&mut self.rows)].into_iter().chain(self.indexes.drain(..)).collect();
+        self.progress.collected.fetch_add(all.iter().map(|pending| pending.buffer.len()).sum(), Relaxed);
+        all.into_iter().try_for_each(|pending| self.write_sorted(pending))?;
+        // No write was skipped, because a table never becomes current again. The lock waits for a running flush.
+        let _writing = self.store.write_lock.lock();
         if self.table.is_current() {
             self.table.unbuilt.write().unwrap().clear();
             *self.table.flushed_keys.lock().unwrap() = None;
@@ -133,62 +130,99 @@ impl Filler {
     }
 
     fn collect(&mut self, key: &[u8], record: Record) -> Result<()> {
-        for (number, buffer, _) in &mut self.entries {
-            let keys = self.table.definition.read_index_keys(record, *number).ok_or(UNINDEXABLE)?;
-            keys.iter().for_each(|index_key| buffer.push(&join_entry(index_key, key)));
-        }
-        Ok(())
-    }
-
-    fn spill_if_full(&mut self) -> Result<()> {
-        if self.entries.iter().map(|(_, buffer, _)| buffer.size_bytes()).sum::<usize>() > MAX_BUFFERED_BYTES {
-            for (_, buffer, runs) in &mut self.entries {
-                runs.push(self.sorter.spill(std::mem::take(buffer))?);
+        let definition = &self.table.definition;
+        for Pending { number, buffer, .. } in &mut self.indexes {
+            for index_key in definition.read_index_keys(record, *number).ok_or(UNINDEXABLE)?.iter() {
+                buffer.push(definition.encode_entry(*number, index_key, key, &mut self.buffers));
             }
         }
         Ok(())
     }
 
-    fn write_index(&mut self, number: usize, mut buffer: EntryBuffer, mut runs: Vec<Run>) -> Result<()> {
-        let tree = TreeId(self.table.data.id, self.table.definition.get_index_id(number));
-        let write = |part: EntryBuffer| {
-            self.store.write_table(&self.table, |transaction| {
-                let flushed = self.table.flushed_keys.lock().unwrap();
-                let flushed = flushed.as_ref();
-                let is_current = |entry: &&[u8]| flushed.is_none_or(|keys| !keys.contains(split_entry(entry).1));
-                insert_entries(transaction, tree, &part.iter().filter(is_current).collect::<Vec<_>>())
-            })
-        };
+    fn spill_if_full(&mut self) -> Result<()> {
+        let size_bytes: usize = self.indexes.iter().chain([&self.rows]).map(|it| it.buffer.size_bytes()).sum();
+        if size_bytes <= MAX_BUFFERED_BYTES {
+            return Ok(());
+        }
+        if self.sorter.size_bytes() + size_bytes as u64 > self.store.file.limit_bytes.load(Relaxed) {
+            return Err(Error::Unstorable("it would exceed the size limit of the row store's file"));
+        }
+        for pending in self.indexes.iter_mut().chain([&mut self.rows]).filter(|it| it.buffer.len() > 0) {
+            self.progress.collected.fetch_add(pending.buffer.len(), Relaxed);
+            pending.runs.push(self.sorter.spill(&mut pending.buffer)?);
+        }
+        Ok(())
+    }
+
+    fn write_sorted(&self, Pending { number, mut buffer, mut runs }: Pending) -> Result<()> {
         let mut part = EntryBuffer::default();
-        let mut accept = |entry: &[u8]| {
-            part.push(entry);
-            if part.size_bytes() < WRITE_BYTES { Ok(()) } else { write(std::mem::take(&mut part)) }
+        let mut accept = |key: &[u8], value: &[u8]| {
+            part.push_pair(key, value);
+            if part.size_bytes() >= WRITE_BYTES {
+                self.write(number, &part, true)?;
+                self.progress.written.fetch_add(part.len(), Relaxed);
+                part.clear();
+            }
+            Ok(self.table.is_current())
         };
         if runs.is_empty() {
-            buffer.sort().try_for_each(&mut accept)?;
+            buffer.sort().list_pairs().try_for_each(|(key, value)| accept(key, value).map(drop))?;
         } else {
-            runs.push(self.sorter.spill(buffer)?);
+            runs.push(self.sorter.spill(&mut buffer)?);
+            drop(buffer);
             self.sorter.merge(runs, accept)?;
         }
-        if part.size_bytes() == 0 { Ok(()) } else { write(part) }
+        self.write(number, &part, true)
+    }
+
+    /// Writes ascending keys, unless the table was dropped or redefined. If they were scattered, later ones will be too.
+    fn write(&self, number: usize, part: &EntryBuffer, was_scattered: bool) -> Result<()> {
+        let mut pairs: Vec<_> = part.list_pairs().collect();
+        if !pairs.is_sorted_by(|one, next| one.0 != next.0) {
+            return Err(DUPLICATE_KEY);
+        }
+        let writing = (!pairs.is_empty()).then(|| self.store.write_lock.lock());
+        if writing.is_none() || !self.table.is_current() {
+            return Ok(());
+        }
+        if number > 0 {
+            pairs = self.remove_outdated(number, pairs)?;
+        }
+        let check = |old: &[u8]| if number == 0 && Record(old).is_loaded() { Err(DUPLICATE_KEY) } else { Ok(()) };
+        let (writer, insert) =
+            (self.store.begin_write()?, if was_scattered { insert_with_room } else { insert_missing });
+        insert(&mut writer.open(self.table.locate(number), 0)?, &pairs, check)?;
+        self.store.publish(writer)
+    }
+
+    /// Leaves out the entries that a flush has made obsolete since they were collected. The caller holds the write lock.
+    fn remove_outdated<'a>(&self, number: usize, entries: Vec<Pair<'a>>) -> Result<Vec<Pair<'a>>> {
+        let flushed_keys = self.table.flushed_keys.lock().unwrap();
+        let Some(flushed_keys) = flushed_keys.as_ref().and_then(|it| it.get()) else { return Ok(entries) };
+        let (definition, rows) = (&self.table.definition, self.store.get_snapshot().tree(self.table.locate(0))?);
+        let (mut kept, mut buffer) = (Vec::with_capacity(entries.len()), Vec::new());
+        for pair in entries {
+            let entry = definition.get_codec(number).map_or(pair.0, |codec| codec.decode(pair.0, &mut buffer));
+            let (index_key, key) = split_entry(entry);
+            let has_key = |record: &[u8]| definition.has_index_key(Record(record), number, index_key);
+            if !flushed_keys.may_contain(KeyHash::new(key)) || rows.get(key)?.is_some_and(|it| has_key(it.value())) {
+                kept.push(pair);
+            }
+        }
+        Ok(kept)
     }
 }
 
 impl Store {
     /// Reads some of an index's pages into the cache, from the key `start` on. Returns where to continue, if anywhere.
     pub fn prefetch(&self, table: &Table, number: usize, start: &[u8]) -> Result<Option<Vec<u8>>> {
-        let snapshot = self.snapshot.read().unwrap().clone();
-        let Some(tree) = snapshot.tree(TreeId(table.data.id, table.definition.get_index_id(number)))? else {
-            return Ok(None);
-        };
-        let mut read_bytes = 0;
-        for entry in tree.range(start..)? {
-            let (key, value) = entry?;
-            if read_bytes >= STEP_BYTES {
-                return Ok(Some(key.value().to_vec()));
-            }
-            read_bytes += key.value().len() + value.value().len();
-        }
-        Ok(None)
+        let tree = self.get_snapshot().tree(table.locate(number))?;
+        let (mut read_bytes, mut next) = (0, None);
+        tree.walk(start..EVERYTHING.end, false, |key, value| {
+            next = (read_bytes >= STEP_BYTES).then(|| key.to_vec());
+            read_bytes += key.len() + value.len();
+            Result::Ok(next.is_none())
+        })?;
+        Ok(next)
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
+use super::undo::Undo;
 use crate::ids::Lsn;
 use crate::inline_key::{INLINE_BYTES, InlineKey};
 
@@ -37,6 +38,9 @@ pub struct Memtable {
     pub size_bytes: usize,
     /// An older snapshot can't be served, because a version that it needs may be gone.
     pub min_lsn: Lsn,
+    /// Snapshots from this LSN on can't be served yet, because its commit is half written.
+    pub ingested_lsn: Option<Lsn>,
+    pub undo: Undo,
     /// Set once a search has needed the number of rows.
     pub count: Option<RowCount>,
 }
@@ -56,13 +60,10 @@ impl Memtable {
 
     /// Returns the record of a row that a snapshot at `lsn` sees, unless it sees the one in the file.
     #[inline]
-    pub fn find_record(&self, key: &[u8], lsn: Lsn) -> Option<Record<'_>> {
-        if self.rows.is_empty() {
-            return None;
-        }
+    pub fn find_record(&self, key: &[u8], lsn: Lsn) -> Option<&Bytes> {
         let versions =
             if key.len() > INLINE_BYTES { self.rows.get(key) } else { self.rows.get(&InlineKey::concat(&[key])) };
-        find_visible(versions?, lsn).map(|version| Record(&version.record))
+        find_visible(versions?, lsn).map(|version| &version.record)
     }
 
     /// Adds the newest version of a row, and drops those that no snapshot at or after `horizon_lsn` sees.

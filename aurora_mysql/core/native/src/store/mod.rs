@@ -2,22 +2,28 @@
 //!
 //! A commit only adds versions to a table's memtable. A flush moves the versions that every snapshot sees to a redb
 //! file in key order. It raises the table's `min_lsn`, publishes the new file snapshot, and only then trims the
-//! memtable. A reader locks the memtable before it takes the file snapshot, so it finds each version in one of them.
+//! memtable, once the readers of earlier file snapshots are done. A reader thus finds each version in one of the two.
 //!
 //! Only a save makes the file's state durable (`save.rs`). The next process continues from the last one.
 
+mod bloom;
 pub mod cipher;
 #[cfg(test)]
 mod crash_test;
 pub mod definition;
 pub mod disk;
-mod entry_buffer;
+pub mod entry_buffer;
+mod entry_codec;
 mod estimates;
 pub mod file;
+mod flush;
 pub mod load;
 mod memtable;
-pub mod prune;
+mod merge;
+pub mod page_waits;
+mod partitions;
 pub mod reader;
+mod recent;
 pub mod record;
 mod row_count;
 pub mod save;
@@ -25,12 +31,16 @@ pub mod scan;
 mod sorter;
 mod table;
 mod trees;
+mod undo;
+mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::time::Duration;
 
-use redb::{Database, Durability, ReadableDatabase, WriteTransaction};
+use parking_lot::FairMutex;
+use redb::{Database, Durability, ReadableDatabase};
 
 use crate::error::Result;
 use crate::ids::Lsn;
@@ -39,20 +49,26 @@ use definition::{Definition, History};
 use disk::Disk;
 use file::{Backend, EncryptedFile};
 use memtable::{Memtable, Version};
-use record::{Schema, Write};
+use partitions::Partitions;
+use record::{Record, Schema, Write};
 use save::Position;
 pub use table::Table;
-use table::{ROWS_PER_LOCK, define_first};
-use trees::{IndexChanges, Snapshot, TreeId, write_records};
+use table::define_first;
+use trees::Snapshot;
+use writer::Writer;
 
-/// A flush commits after this many rows, so that it can reuse the pages that it has replaced.
-const ROWS_PER_WRITE: usize = 4096;
+/// During bulk writes, the Bloom filters of primary keys may take 1/N of the cache's size in addition.
+const FILTER_DIVISOR: usize = 3;
+const READER_POLL: Duration = Duration::from_micros(200);
 
 pub struct Store {
     snapshot: RwLock<Arc<Snapshot>>,
+    /// The replaced snapshots that may still have readers.
+    earlier_snapshots: Mutex<Vec<Weak<Snapshot>>>,
     database: Database,
-    /// Held from the start of a write until its snapshot is published.
-    write_lock: Mutex<()>,
+    filter_limit_bytes: usize,
+    /// Held from the start of a write until its snapshot is published. It is fair, so a load can't starve the flushes.
+    write_lock: FairMutex<()>,
     /// The current definition of each table.
     tables: Mutex<BTreeMap<u64, Arc<Table>>>,
     next_table_id: AtomicU64,
@@ -66,16 +82,21 @@ impl Store {
     /// Opens the last saved state of a file, or creates a store in an empty one. See `read_saved` for the next step.
     pub fn open(disk: Box<dyn Disk>, secret: Secret, cache_bytes: usize, limit_bytes: u64) -> Result<Self> {
         let file = EncryptedFile::open(disk, secret, limit_bytes)?;
+        file.reports_misses.store(true, SeqCst);
         let database = Database::builder()
             .set_cache_size(cache_bytes)
             .set_repair_callback(|repair| repair.abort()) // A saved state needs none, and a load would be as fast.
             .create_with_backend(Backend(file.clone()))?;
-        let snapshot = Snapshot::new(database.begin_read()?);
-        let next_table_id = snapshot.list_trees()?.iter().map(|tree| tree.0 + 1).max().unwrap_or(0);
+        let mut snapshot = Snapshot::new(database.begin_read()?, Partitions::default());
+        let trees = snapshot.list_trees()?;
+        let next_table_id = trees.iter().map(|(tree, _)| tree.0 + 1).max().unwrap_or(0);
+        snapshot.partitions = Partitions::from_names(trees);
         Ok(Self {
-            snapshot: RwLock::new(snapshot),
+            snapshot: RwLock::new(snapshot.into()),
+            earlier_snapshots: Mutex::default(),
             database,
-            write_lock: Mutex::default(),
+            filter_limit_bytes: cache_bytes / FILTER_DIVISOR,
+            write_lock: FairMutex::default(),
             tables: Mutex::default(),
             next_table_id: next_table_id.into(),
             memtable_bytes: 0.into(),
@@ -87,7 +108,7 @@ impl Store {
     /// Waits for the running write, and refuses later ones. Another store may then open the file.
     pub fn close(&self) {
         self.file.hurry();
-        let _writing = self.write_lock.lock().unwrap();
+        let _writing = self.write_lock.lock();
         self.file.close();
     }
 
@@ -123,94 +144,39 @@ impl Store {
         self.change_memtable(table, |memtable| {
             if table.is_current() {
                 for (key, record) in writes {
+                    table.note_record(Record(&record));
                     memtable.insert(&key, Version { lsn, record }, horizon_lsn);
                 }
             }
         });
     }
 
-    /// Moves the versions up to `horizon_lsn` to the file, and deletes dropped trees. Returns the freed memory.
-    pub fn flush(&self, horizon_lsn: Lsn) -> Result<usize> {
-        let tables: Vec<_> = self.tables.lock().unwrap().values().cloned().collect();
-        self.flush_tables(&tables, horizon_lsn)
-    }
-
-    fn flush_tables(&self, tables: &[Arc<Table>], horizon_lsn: Lsn) -> Result<usize> {
-        let _writing = self.write_lock.lock().unwrap();
-        let mut transaction = self.begin_write()?;
-        let (mut flushed, mut freed_bytes) = (Vec::new(), 0);
-        for listed in tables {
-            let data = &listed.data;
-            let (is_dropped, mut dropped_trees) = (data.is_dropped.load(SeqCst), Vec::new());
-            if is_dropped && let Some(table) = self.tables.lock().unwrap().remove(&data.id) {
-                dropped_trees.extend(table.definition.list_index_ids());
-                dropped_trees.append(&mut data.temporary_trees.lock().unwrap());
-            }
-            dropped_trees.append(&mut data.dropped_trees.lock().unwrap());
-            dropped_trees.into_iter().try_for_each(|id| TreeId(data.id, id).delete(&transaction))?;
-            if is_dropped {
-                freed_bytes += self.change_memtable(listed, |memtable| *memtable = Memtable::new(Vec::new()));
-                continue;
-            }
-            let (writes, newest_lsn) = listed.list_recent(horizon_lsn);
-            if !writes.is_empty() {
-                listed.raise_min_lsn(newest_lsn);
-                // The definition is taken after the records, so that it knows all their shapes.
-                let table = self.tables.lock().unwrap()[&data.id].clone();
-                if data.memtable.read().unwrap().count.is_some() {
-                    self.count_rows(&table)?;
-                }
-                let keys = writes.iter().map(|(key, _)| key.clone());
-                let is_filling = table.flushed_keys.lock().unwrap().as_mut().map(|all| all.extend(keys)).is_some();
-                let mut changes = IndexChanges::new(&table.definition, is_filling);
-                for part in writes.chunks(ROWS_PER_WRITE) {
-                    write_records(&transaction, data.id, &mut changes, part, data.is_loading.load(SeqCst))?;
-                    if part.len() == ROWS_PER_WRITE {
-                        // Readers can't tell that the flush is incomplete, because the memtable still has these rows.
-                        self.publish(transaction)?;
-                        transaction = self.begin_write()?;
-                    }
-                }
-                changes.write(&transaction, data.id)?;
-                flushed.push((listed, writes));
-            }
-        }
-        self.publish(transaction)?;
-        for (table, mut writes) in flushed {
-            while !writes.is_empty() {
-                // The records are freed outside the lock, which gives waiting statements time to take it.
-                let part = writes.split_off(writes.len().saturating_sub(ROWS_PER_LOCK));
-                freed_bytes += self.change_memtable(table, |memtable| {
-                    part.iter().for_each(|(key, record)| memtable.remove_flushed(key, record));
-                });
-            }
-        }
-        Ok(freed_bytes)
-    }
-
-    /// Runs `write` in a transaction of its own, unless the table was dropped or redefined.
-    fn write_table(&self, table: &Table, write: impl FnOnce(&WriteTransaction) -> Result<()>) -> Result<()> {
-        let _writing = self.write_lock.lock().unwrap();
-        if !table.is_current() {
-            return Ok(());
-        }
-        let transaction = self.begin_write()?;
-        write(&transaction)?;
-        self.publish(transaction)
+    fn get_snapshot(&self) -> Arc<Snapshot> {
+        self.snapshot.read().unwrap().clone()
     }
 
     /// Begins a transaction that only the next save makes durable. The caller holds the write lock.
-    fn begin_write(&self) -> Result<WriteTransaction> {
-        let mut transaction = self.database.begin_write()?;
+    fn begin_write(&self) -> Result<Writer> {
+        let (mut transaction, partitions) = (self.database.begin_write()?, self.get_snapshot().partitions.clone());
         transaction.set_durability(Durability::None)?;
-        Ok(transaction)
+        Ok(Writer { transaction, partitions, filter_limit_bytes: self.filter_limit_bytes })
     }
 
-    fn publish(&self, transaction: WriteTransaction) -> Result<()> {
-        transaction.commit()?;
-        let snapshot = Snapshot::new(self.database.begin_read()?);
-        *self.snapshot.write().unwrap() = snapshot;
+    fn publish(&self, writer: Writer) -> Result<()> {
+        writer.transaction.commit()?;
+        let snapshot = Arc::new(Snapshot::new(self.database.begin_read()?, writer.partitions));
+        let replaced = std::mem::replace(&mut *self.snapshot.write().unwrap(), snapshot);
+        let mut earlier = self.earlier_snapshots.lock().unwrap();
+        earlier.retain(|snapshot| snapshot.strong_count() > 0);
+        earlier.push(Arc::downgrade(&replaced));
         Ok(())
+    }
+
+    /// Waits until all readers have the current snapshot. Polling spares them a notification at the end of each read.
+    fn wait_for_earlier_readers(&self) {
+        while self.earlier_snapshots.lock().unwrap().iter().any(|snapshot| snapshot.strong_count() > 0) {
+            std::thread::sleep(READER_POLL);
+        }
     }
 
     /// Runs `change` under the memtable's lock, updates the total size, and returns the freed memory.

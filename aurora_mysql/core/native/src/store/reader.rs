@@ -3,32 +3,23 @@
 //! An entry in the file is valid unless the memtable has replaced its row, so a walk reads only the rows that its caller
 //! asks for.
 
-use std::borrow::Borrow;
 use std::cell::{Cell, RefCell};
-use std::cmp::Ordering;
-use std::collections::BTreeMap;
-use std::ops::{Bound, Range};
+use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, RwLockReadGuard};
-use std::time::Duration;
-
-use redb::ReadableTable;
 
 use super::definition::Definition;
-use super::file::READ_TIME;
-use super::memtable::{Memtable, find_visible};
+use super::recent::Recent;
 use super::record::{IndexPart, Record, join_entry, split_entry};
 use super::scan::{KeyRange, MAX_RESULT_BYTES, ScanCost};
-use super::trees::{Tree, TreeId};
-use super::{Store, Table};
+use super::trees::Tree;
+use super::{Store, Table, page_waits, undo};
 use crate::error::{Error, Result};
 use crate::ids::Lsn;
 use crate::key;
 
-// A reader declines beyond these limits, because commits wait while it is open.
+/// A reader declines beyond this limit, because flushes wait while it is open.
 const MAX_ENTRIES: usize = 200_000;
-const MAX_READ_TIME: Duration = Duration::from_millis(50);
-const ENTRIES_PER_CHECK: usize = 8;
 /// Searching this much of a record's keys takes as long as reading an entry.
 const RECORD_BYTES_PER_ENTRY: usize = 256;
 
@@ -41,6 +32,12 @@ pub enum Stop {
 impl From<redb::StorageError> for Stop {
     fn from(error: redb::StorageError) -> Self {
         Self::Failed(Box::new(error.into()))
+    }
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Failed(Box::new(error))
     }
 }
 
@@ -65,27 +62,25 @@ pub enum Content<'a> {
 
 pub struct Reader<'a> {
     definition: &'a Definition,
-    memtable: RwLockReadGuard<'a, Memtable>,
-    lsn: Lsn,
+    recent: Recent<'a>,
     /// The number of the wanted index, and of the one that is read. They differ until the former is built.
     wanted: usize,
     number: usize,
-    /// Otherwise, each entry must be compared with its row (see `prune.rs`).
-    is_exact: bool,
-    rows: Option<Arc<Tree>>,
+    rows: Arc<Tree>,
+    /// The tree that is walked, if that isn't `rows`.
     index: Option<Arc<Tree>>,
+    /// The replaced records, if the snapshot is older than rows in the file. Each entry is then compared with its row.
+    undo: Option<Arc<Tree>>,
     /// Holds a row whose record has an earlier shape.
     scratch: RefCell<Vec<u8>>,
     entries: Cell<usize>,
-    next_check: Cell<usize>,
     lookups: Cell<usize>,
-    earlier_read_time: Duration,
 }
 
 impl Store {
     /// Runs `read` on an index. Returns `None` if the snapshot is too old or the read too expensive.
     ///
-    /// `read` runs under the memtable's lock, so it must not use the store.
+    /// Flushes wait for `read`, and it may be abandoned at any read of the file (see `page_waits.rs`).
     pub fn read<T>(
         &self,
         table: &Table,
@@ -93,38 +88,37 @@ impl Store {
         lsn: Lsn,
         read: impl FnOnce(&Reader) -> Read<T>,
     ) -> Result<Option<(T, ScanCost)>> {
-        let (data, definition) = (&table.data, &table.definition);
         let Some(number) = choose_index(table, wanted) else { return Ok(None) };
-        let is_exact = table.has_exact_indexes() || table.schema().get_splitter(number).is_some();
-        let memtable = data.memtable.read().unwrap();
-        if lsn < memtable.min_lsn || data.is_loading.load(SeqCst) {
+        if table.data.is_loading.load(SeqCst) {
             return Ok(None);
         }
-        let snapshot = self.snapshot.read().unwrap().clone();
-        // This follows the snapshot, which then has all of this definition's trees.
-        if !table.is_current() {
-            return Ok(None);
-        }
-        let reader = Reader {
-            definition,
-            memtable,
-            lsn,
-            wanted,
-            number,
-            is_exact,
-            rows: snapshot.tree(TreeId(data.id, 0))?,
-            index: if number == 0 { None } else { snapshot.tree(TreeId(data.id, definition.get_index_id(number)))? },
-            scratch: RefCell::default(),
-            entries: 0.into(),
-            next_check: ENTRIES_PER_CHECK.into(),
-            lookups: 0.into(),
-            earlier_read_time: READ_TIME.get(),
-        };
-        match read(&reader) {
-            Ok(result) => Ok(Some((result, reader.measure_cost()))),
-            Err(Stop::Declined) => Ok(None),
-            Err(Stop::Failed(error)) => Err(*error),
-        }
+        let (snapshot, earlier_pages) = (self.get_snapshot(), page_waits::PAGES_READ.get());
+        run_read(|| {
+            let mut recent = Recent { table, lsn, is_empty: false };
+            // The lock's checks follow the snapshot, which then has all of this definition's trees.
+            let (is_empty, is_old) = recent.lock().map(|it| (it.rows.is_empty(), lsn < it.undo.lsn))?;
+            recent.is_empty = is_empty;
+            let (id, rows) = (table.locate(number), snapshot.tree(table.locate(0))?);
+            let (index, undo) = if is_old {
+                let entries = snapshot.tree(id)?.unite(&*snapshot.tree(undo::locate_entries(id))?);
+                (Some(Arc::new(entries)), Some(snapshot.tree(undo::locate_records(id.0))?))
+            } else {
+                ((number > 0).then(|| snapshot.tree(id)).transpose()?, None)
+            };
+            let (definition, (scratch, entries, lookups)) = (&table.definition, Default::default());
+            let reader = Reader { definition, recent, wanted, number, rows, index, undo, scratch, entries, lookups };
+            let (result, pages) = (read(&reader)?, page_waits::PAGES_READ.get() - earlier_pages);
+            Ok((result, ScanCost { entries: reader.entries.get(), lookups: reader.lookups.get(), pages }))
+        })
+    }
+}
+
+/// Runs a read on behalf of a statement. Returns `None` if it declines.
+pub(super) fn run_read<T>(read: impl FnOnce() -> Read<T>) -> Result<Option<T>> {
+    match page_waits::catch_miss(read)? {
+        Ok(result) => Ok(Some(result)),
+        Err(Stop::Declined) => Ok(None),
+        Err(Stop::Failed(error)) => Err(*error),
     }
 }
 
@@ -149,15 +143,17 @@ impl Reader<'_> {
             Ok(record.is_deleted() || visit(&Entry { bytes: key, key, content: Content::Record(record) })?)
         };
         match range {
-            KeyRange::Point(key) => match self.memtable.find_record(key, self.lsn) {
-                Some(record) => visit_record(key, record),
+            KeyRange::Point(key) => match self.recent.find_record(key)? {
+                Some(record) => visit_record(key, Record(&record)),
                 None => self.look_up(key, |record| visit_record(key, record)),
             },
             KeyRange::Between(low, high) if low >= high => Ok(true),
             KeyRange::Between(low, high) if self.number == 0 => {
-                merge(&self.memtable.rows, self.rows.as_deref(), low..high, backwards, |key, versions, stored| {
-                    let recent = versions.and_then(|versions| find_visible(versions, self.lsn));
-                    visit_record(key, recent.map(|it| &*it.record).or(stored).map_or(Record::TOMBSTONE, Record))
+                self.recent.merge(0, self.get_index(), low..high, backwards, |key, recent, stored| {
+                    if self.undo.is_some() && recent.is_none() {
+                        return self.look_up(key, |record| visit_record(key, record));
+                    }
+                    visit_record(key, recent.or(stored).map_or(Record::TOMBSTONE, Record))
                 })
             }
             KeyRange::Between(low, high) if self.number == self.wanted => self.walk_index(low..high, backwards, visit),
@@ -168,8 +164,11 @@ impl Reader<'_> {
     /// Returns true if entries may have the same whole sort key for texts that are not equal.
     pub fn is_ambiguous(&self) -> bool {
         let schema = &self.definition.schema;
-        let has_texts = || schema.indexes[self.number].iter().any(|part| part.collation.is_some());
-        if self.is_exact { schema.is_ambiguous(self.number) || schema.is_ambiguous(self.wanted) } else { has_texts() }
+        schema.is_ambiguous(self.number) || schema.is_ambiguous(self.wanted)
+    }
+
+    fn get_index(&self) -> &Tree {
+        self.index.as_ref().unwrap_or(&self.rows)
     }
 
     /// Passes an entry's encoded row to `accept`.
@@ -196,7 +195,12 @@ impl Reader<'_> {
 
     fn look_up<T>(&self, key: &[u8], accept: impl FnOnce(Record) -> Read<T>) -> Read<T> {
         self.lookups.update(|count| count + 1);
-        let stored = self.rows.as_ref().map(|rows| rows.get(key)).transpose()?.flatten();
+        if let Some(records) = &self.undo
+            && let Some(record) = undo::find_record(records, key, self.recent.lsn)?
+        {
+            return accept(Record(&record));
+        }
+        let stored = self.rows.get(key)?;
         accept(stored.as_ref().map_or(Record::TOMBSTONE, |record| Record(record.value())))
     }
 
@@ -206,12 +210,11 @@ impl Reader<'_> {
         backwards: bool,
         mut visit: impl FnMut(&Entry) -> Read<bool>,
     ) -> Read<bool> {
-        let recent = &self.memtable.indexes[self.definition.get_index_id(self.number)];
-        merge(recent, self.index.as_deref(), range, backwards, |bytes, _, stored| {
+        self.recent.merge(self.number, self.get_index(), range, backwards, |bytes, _, stored| {
             let (index_key, key) = split_entry(bytes);
-            let record = self.memtable.find_record(key, self.lsn);
+            let record = self.recent.find_record(key)?;
             self.count_entries(1)?;
-            if record.is_none() && self.is_exact {
+            if record.is_none() && self.undo.is_none() {
                 return Ok(stored.is_none() || visit(&Entry { bytes, key, content: Content::Unread })?);
             }
             let mut verify = |record: Record| {
@@ -221,7 +224,7 @@ impl Reader<'_> {
                 let is_valid = self.definition.has_index_key(record, self.number, index_key);
                 Ok(!is_valid || visit(&Entry { bytes, key, content: Content::Record(record) })?)
             };
-            if let Some(record) = record { verify(record) } else { self.look_up(key, verify) }
+            if let Some(record) = record { verify(Record(&record)) } else { self.look_up(key, verify) }
         })
     }
 
@@ -260,68 +263,6 @@ impl Reader<'_> {
     pub fn count_entries(&self, count: usize) -> Read<()> {
         let entries = self.entries.get() + count;
         self.entries.set(entries);
-        if entries < self.next_check.get() {
-            return Ok(());
-        }
-        self.next_check.set(entries + ENTRIES_PER_CHECK);
-        if entries > MAX_ENTRIES || self.measure_cost().read_time > MAX_READ_TIME {
-            Err(Stop::Declined)
-        } else {
-            Ok(())
-        }
+        if entries > MAX_ENTRIES { Err(Stop::Declined) } else { Ok(()) }
     }
-
-    fn measure_cost(&self) -> ScanCost {
-        let read_time = READ_TIME.get() - self.earlier_read_time;
-        ScanCost { entries: self.entries.get(), lookups: self.lookups.get(), read_time }
-    }
-}
-
-/// Visits each key in `range` once, with its values in `recent` and in `tree`, until `visit` returns false.
-fn merge<K: Ord + Borrow<[u8]>, V>(
-    recent: &BTreeMap<K, V>,
-    tree: Option<&Tree>,
-    range: Range<&[u8]>,
-    backwards: bool,
-    mut visit: impl FnMut(&[u8], Option<&V>, Option<&[u8]>) -> Read<bool>,
-) -> Read<bool> {
-    let mut recent = recent.range::<[u8], _>((Bound::Included(range.start), Bound::Excluded(range.end)));
-    let mut advance = || if backwards { recent.next_back() } else { recent.next() };
-    let mut pending = advance();
-    let earlier = if backwards { Ordering::Greater } else { Ordering::Less };
-    if let Some(tree) = tree {
-        let mut cursor = tree.lower_bound(Bound::Included(if backwards { range.end } else { range.start }))?;
-        loop {
-            // The guards are large, so they stay where redb has put them.
-            let next = if backwards { cursor.prev() } else { cursor.next() };
-            let Ok(Some((key, value))) = &next else {
-                next?;
-                break;
-            };
-            let key = key.value();
-            let is_outside = if backwards { key < range.start } else { key >= range.end };
-            if is_outside {
-                break;
-            }
-            let mut same = None;
-            while let Some((other, value)) = pending {
-                match K::borrow(other).cmp(key) {
-                    Ordering::Equal => same = Some(value),
-                    order if order != earlier => break,
-                    _ if !visit(other.borrow(), Some(value), None)? => return Ok(false),
-                    _ => {}
-                }
-                pending = advance();
-            }
-            if !visit(key, same, Some(value.value()))? {
-                return Ok(false);
-            }
-        }
-    }
-    for (key, value) in pending.into_iter().chain(std::iter::from_fn(advance)) {
-        if !visit(key.borrow(), Some(value), None)? {
-            return Ok(false);
-        }
-    }
-    Ok(true)
 }

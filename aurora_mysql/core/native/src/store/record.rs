@@ -1,7 +1,8 @@
 //! A record is a row together with its keys in the secondary indexes.
 //!
-//! Keeping those keys with the row has two uses. A commit need not read the old row, because the flush finds the
-//! outdated index entries in the record that it replaces. Until then, a scan recognizes them by comparing bytes.
+//! In the memtable, those keys let a scan recognize outdated index entries by comparing bytes. A record in the file has
+//! them only if they can't be computed cheaply from its row. A commit need not read the old row in either case, because the
+//! flush finds the outdated entries from the record that it replaces.
 //!
 //! Layout: flags, the shape (see `definition.rs`), the number of index keys, each key after its 16-bit length, and the encoded row.
 //! For an inverted index, `KEY_LIST` and a 32-bit length take the place of that length, and such keys follow in order.
@@ -46,6 +47,19 @@ impl<'a> Record<'a> {
         self.0[0] & LOADED != 0
     }
 
+    pub fn is_oversized(self) -> bool {
+        self.0[0] & OVERSIZED != 0
+    }
+
+    /// Returns the record without its index keys, unless it lacks the row from which they follow.
+    pub fn remove_keys(self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
+        let Some(row) = self.row().filter(|_| self.0[2] > 0) else { return self.0 };
+        buffer.clear();
+        buffer.extend([self.0[0], self.0[1], 0]);
+        buffer.extend_from_slice(row);
+        buffer
+    }
+
     pub fn shape(self) -> usize {
         self.0[1].into()
     }
@@ -60,7 +74,7 @@ impl<'a> Record<'a> {
     pub fn row(self) -> Option<&'a [u8]> {
         let mut rest = &self.0[3..];
         (0..self.0[2]).for_each(|_| _ = take_keys(&mut rest));
-        (self.0[0] & OVERSIZED == 0).then_some(rest)
+        (!self.is_oversized()).then_some(rest)
     }
 }
 
@@ -184,6 +198,13 @@ impl Schema {
         }
     }
 
+    /// Returns true if `compute_keys` is cheap, and works for every secondary index.
+    pub fn can_compute_keys(&self) -> bool {
+        let is_known =
+            |part: &IndexPart| part.position < self.width || self.derived[part.position - self.width].is_some();
+        self.splitters.iter().all(Option::is_none) && self.indexes[1..].iter().flatten().all(is_known)
+    }
+
     pub fn get_splitter(&self, index: usize) -> Option<&Splitter> {
         self.splitters.get(index)?.as_ref()
     }
@@ -196,7 +217,7 @@ impl Schema {
         }
         splitter.split(&values[..inputs], |term| terms.push(term));
         let mut previous = None;
-        for term in terms.sort().filter(|&term| previous.replace(term) != Some(term)) {
+        for term in terms.sort().list_keys().filter(|&term| previous.replace(term) != Some(term)) {
             append_framed(out, |out| {
                 out.extend(term.iter().chain(&suffix));
                 Ok(())
@@ -207,7 +228,7 @@ impl Schema {
 
     /// Returns the keys that an encoded row has in an index.
     pub fn compute_keys(&self, index: usize, row: &[u8]) -> Result<IndexKeys<'static>> {
-        let mut keys = Vec::with_capacity(32);
+        let mut keys = Vec::with_capacity(64);
         if let Some(splitter) = self.get_splitter(index) {
             let read = |part: &IndexPart| Values(row).nth(part.position).unwrap_or(Value::Null);
             self.append_terms(&mut keys, index, splitter, &self.indexes[index].iter().map(read).collect::<Vec<_>>())?;

@@ -3,10 +3,8 @@
 //! A commit doesn't read the file, so it takes a key that is new to the memtable for a new row. The next count corrects
 //! that. Rows that were deleted while the table was being loaded still count.
 
-use redb::{ReadableTable, ReadableTableMetadata};
-
+use super::page_waits::catch_miss;
 use super::record::Record;
-use super::trees::TreeId;
 use super::{Store, Table};
 use crate::error::Result;
 use crate::inline_key::InlineKey;
@@ -31,19 +29,32 @@ impl Store {
         if let Some(count) = table.data.memtable.read().unwrap().count.as_ref().filter(|it| it.unchecked.is_empty()) {
             return Ok(count.rows.max(0).cast_unsigned());
         }
-        let memtable = &mut *table.data.memtable.write().unwrap();
-        let tree = self.snapshot.read().unwrap().tree(TreeId(table.data.id, 0))?;
-        let stored_rows = tree.as_ref().map_or(Ok(0), |tree| tree.len())?;
-        let count = memtable.count.get_or_insert_with(|| {
-            let mut count = RowCount { rows: stored_rows.cast_signed(), unchecked: Vec::new() };
-            for (key, versions) in &memtable.rows {
-                count.add(key, None, versions.last().map_or(Record::TOMBSTONE, |version| Record(&version.record)));
+        loop {
+            // The file is read without the memtable's lock. The result counts only if no flush has come in between.
+            let snapshot = self.get_snapshot();
+            let tree = catch_miss(|| snapshot.tree(table.locate(0)))??;
+            let is_current = || std::sync::Arc::ptr_eq(&snapshot, &self.get_snapshot());
+            let mut guard = table.data.memtable.write().unwrap();
+            if !is_current() {
+                continue;
             }
-            count
-        });
-        while let Some(key) = count.unchecked.pop() {
-            count.rows -= i64::from(tree.as_ref().map(|tree| tree.get(&*key)).transpose()?.flatten().is_some());
+            let (memtable, stored_rows) = (&mut *guard, tree.count_keys()?);
+            let count = memtable.count.get_or_insert_with(|| {
+                let mut count = RowCount { rows: stored_rows as i64, unchecked: Vec::new() };
+                for (key, versions) in &memtable.rows {
+                    count.add(key, None, versions.last().map_or(Record::TOMBSTONE, |version| Record(&version.record)));
+                }
+                count
+            });
+            let Some(key) = count.unchecked.last().cloned() else { return Ok(count.rows.max(0).cast_unsigned()) };
+            drop(guard);
+            let is_stored = catch_miss(|| tree.get(&key).map(|record| record.is_some()))??;
+            if let Some(count) = &mut table.data.memtable.write().unwrap().count
+                && let Some(at) = count.unchecked.iter().rposition(|other| *other == key).filter(|_| is_current())
+            {
+                count.unchecked.swap_remove(at);
+                count.rows -= i64::from(is_stored);
+            }
         }
-        Ok(count.rows.max(0).cast_unsigned())
     }
 }

@@ -7,13 +7,14 @@
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, Once, Weak};
 
-use redb::{ReadableTable, WriteTransaction};
+use redb::{Durability, ReadableTable, WriteTransaction};
 use serde::{Deserialize, Serialize};
 
 use super::definition::{Definition, History};
 use super::file::EncryptedFile;
-use super::record::{Record, Schema};
-use super::trees::{TreeId, append};
+use super::partitions::TreeId;
+use super::record::Schema;
+use super::writer::append;
 use super::{Store, Table};
 use crate::error::{Error, Result};
 use crate::ids::Lsn;
@@ -48,9 +49,9 @@ pub struct SavedTable {
 impl Store {
     /// Makes `tables` durable, each with a note. Returns false, having done nothing, if one has got a new definition.
     pub fn save(&self, volume: &str, tables: &[(Arc<Table>, Vec<u8>)], spares_disk: bool) -> Result<bool> {
-        let _writing = self.write_lock.lock().unwrap();
+        let _writing = self.write_lock.lock();
         let tables: Vec<_> = tables.iter().filter(|(table, _)| !table.data.is_dropped.load(SeqCst)).collect();
-        let recent: Vec<_> = tables.iter().map(|(table, _)| table.list_recent(Lsn(u64::MAX)).0).collect();
+        let recent: Vec<_> = tables.iter().map(|(table, _)| table.list_recent(Lsn(u64::MAX), Lsn(u64::MAX))).collect();
         // These two follow the records, so that they cover all of them.
         let position = *self.position.lock().unwrap();
         if !tables.iter().all(|(table, _)| table.is_current()) {
@@ -63,19 +64,20 @@ impl Store {
         let mut records = Vec::new();
         for ((table, _), writes) in tables.iter().zip(recent) {
             let prefix = table.data.id.to_be_bytes();
-            records.extend(writes.into_iter().map(|(key, record)| ([&prefix, &*key].concat(), record)));
+            records.extend(writes.into_iter().map(|(key, version)| ([&prefix, &*key].concat(), version.record)));
         }
-        let mut transaction = self.database.begin_write()?;
-        transaction.set_quick_repair(true);
-        replace_tree(&transaction, CATALOG, catalog)?;
-        replace_tree(&transaction, RECENT, records)?;
-        self.file.save(spares_disk, || self.publish(transaction))?;
+        let mut writer = self.begin_write()?;
+        writer.transaction.set_durability(Durability::Immediate)?;
+        writer.transaction.set_quick_repair(true);
+        replace_tree(&writer.transaction, CATALOG, catalog)?;
+        replace_tree(&writer.transaction, RECENT, records)?;
+        self.file.save(spares_disk, || self.publish(writer))?;
         Ok(true)
     }
 
     /// Returns the volume and the tables of the saved state, and continues at its position.
     pub fn read_saved(&self) -> Result<(String, Vec<SavedTable>)> {
-        let snapshot = self.snapshot.read().unwrap().clone();
+        let snapshot = self.get_snapshot();
         let catalog = snapshot.open(CATALOG)?.ok_or_else(|| Error::Storage("it has no saved state".into()))?;
         let read = |key: &[u8]| -> Result<_> {
             Ok(catalog.get(key)?.ok_or_else(|| Error::Storage("its catalog is incomplete".into()))?.value().to_vec())
@@ -93,16 +95,11 @@ impl Store {
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
     pub fn open_table(&self, saved: &SavedTable, schema: Schema) -> Result<Arc<Table>> {
         let table = self.register(Table::new(saved.id, Definition::new(schema, saved.history.clone())?, false));
-        let snapshot = self.snapshot.read().unwrap().clone();
+        let snapshot = self.get_snapshot();
         let (start, end, mut writes) = (saved.id.to_be_bytes(), (saved.id + 1).to_be_bytes(), Vec::new());
         if let Some(recent) = snapshot.open(RECENT)? {
             for entry in recent.range(&start[..]..&end[..])? {
                 let (key, record) = entry?;
-                if !table.has_exact_indexes() && !Record(record.value()).is_deleted() {
-                    let mut scratch = Vec::new();
-                    let row = table.definition.read_row(Record(record.value()), &mut scratch);
-                    (1..table.schema().indexes.len()).for_each(|number| table.schema().note_texts(number, row));
-                }
                 writes.push((key.value()[start.len()..].into(), record.value().into()));
             }
         }
@@ -112,15 +109,15 @@ impl Store {
 
     /// Deletes the trees that no open table has, such as those of a load that was interrupted.
     pub fn finish_opening(&self) -> Result<()> {
-        let _writing = self.write_lock.lock().unwrap();
-        let (transaction, trees) = (self.begin_write()?, self.snapshot.read().unwrap().list_trees()?);
-        for tree @ TreeId(id, index) in trees {
+        let _writing = self.write_lock.lock();
+        let (mut writer, trees) = (self.begin_write()?, self.get_snapshot().list_trees()?);
+        for (tree @ TreeId(id, index), _) in trees {
             let table = self.tables.lock().unwrap().get(&id).cloned();
             if table.is_none_or(|table| table.definition.list_index_ids().all(|kept| kept != index)) {
-                tree.delete(&transaction)?;
+                writer.delete(tree)?;
             }
         }
-        self.publish(transaction)
+        self.publish(writer)
     }
 
     /// Discards the saved state if a panic aborts the process. The state may be the cause, and would then end every later process.

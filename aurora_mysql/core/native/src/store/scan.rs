@@ -1,7 +1,5 @@
 //! Reads ranges of an index as of an LSN.
 
-use std::time::Duration;
-
 use super::reader::{Entry, Read, Reader};
 use super::{Store, Table};
 use crate::error::Result;
@@ -53,7 +51,8 @@ pub struct ScanCost {
     pub entries: usize,
     /// The rows that were searched in the file by their primary keys.
     pub lookups: usize,
-    pub read_time: Duration,
+    /// The pages that were not in the store's cache.
+    pub pages: usize,
 }
 
 impl Store {
@@ -81,7 +80,7 @@ impl Store {
 
     /// Passes primary keys and rows to `accept` until it returns false. Returns `None` if the scan declines.
     ///
-    /// `accept` applies the limit. It runs under the memtable's lock, so it must not use the store.
+    /// `accept` applies the limit.
     pub fn visit(
         &self,
         table: &Table,

@@ -1,75 +1,76 @@
-//! Sorts more index entries than fit in memory. Adding them to a tree in any other order is over ten times as slow.
+//! Sorts more rows or index entries than fit in memory. Adding them to a tree in any other order is over ten times as slow.
 //!
-//! Sorted runs wait in a temporary tree of the store's file, so they are encrypted and count towards its limit.
+//! Sorted runs wait in a temporary file, which is encrypted with a random key.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use redb::ReadableTable;
-
+use super::cipher::{Cipher, SEAL_BYTES, Secret};
+use super::disk::Disk;
 use super::entry_buffer::EntryBuffer;
-use super::trees::{TreeId, append};
-use super::{Store, Table};
 use crate::error::{Error, Result};
 
-/// A run is stored in blocks of about this size, each of which fills 16 pages.
-const BLOCK_BYTES: usize = 60 << 10;
-const BLOCKS_PER_WRITE: usize = 64;
-/// The ids of temporary trees are above those of all indexes.
-static NEXT_TREE: AtomicUsize = AtomicUsize::new(1 << 30);
+/// A run is stored in blocks of about this size: the content's length, its seal, and the content.
+const BLOCK_BYTES: usize = if cfg!(test) { 256 } else { 64 << 10 };
+const LENGTH_BYTES: usize = size_of::<u32>();
+const HEADER_BYTES: usize = LENGTH_BYTES + SEAL_BYTES;
+/// A merge has one block of each run in memory, so more runs take several passes.
+const MAX_MERGED_RUNS: usize = if cfg!(test) { 4 } else { 512 };
+/// The space of a run is freed in steps of this size while it is read.
+const FREED_BYTES: u64 = 2 << 20;
 
-/// A run's blocks have consecutive numbers.
+/// A run's place in the file.
 pub type Run = Range<u64>;
 
 pub struct Sorter {
-    store: Arc<Store>,
-    table: Arc<Table>,
-    tree: TreeId,
-    next_block: u64,
+    disk: Box<dyn Disk>,
+    cipher: Cipher,
+    size_bytes: AtomicU64,
 }
 
 impl Sorter {
-    pub fn new(store: Arc<Store>, table: Arc<Table>) -> Self {
-        let tree = TreeId(table.data.id, NEXT_TREE.fetch_add(1, Relaxed));
-        table.data.temporary_trees.lock().unwrap().push(tree.1);
-        Self { store, table, tree, next_block: 0 }
+    pub fn new(disk: Box<dyn Disk>) -> Result<Self> {
+        Ok(Self { disk, cipher: Cipher::new(Secret::generate()?, &[])?, size_bytes: 0.into() })
     }
 
-    /// Moves entries to the file, in order.
-    pub fn spill(&mut self, mut buffer: EntryBuffer) -> Result<Run> {
-        let (first, mut entries) = (self.next_block, buffer.sort().peekable());
-        while entries.peek().is_some() {
-            let mut blocks = Vec::new();
-            while blocks.len() < BLOCKS_PER_WRITE && entries.peek().is_some() {
-                let mut block = Vec::with_capacity(BLOCK_BYTES + 1024);
-                while let Some(entry) = entries.next_if(|_| block.len() < BLOCK_BYTES) {
-                    block.extend((entry.len() as u32).to_le_bytes());
-                    block.extend_from_slice(entry);
-                }
-                blocks.push((self.next_block.to_be_bytes(), block));
-                self.next_block += 1;
-            }
-            let items = blocks.iter().map(|(number, block)| (&number[..], &block[..]));
-            self.store.write_table(&self.table, |transaction| append(&mut self.tree.open(transaction)?, items))?;
+    pub fn size_bytes(&self) -> u64 {
+        self.size_bytes.load(Relaxed)
+    }
+
+    /// Moves a buffer's pairs to the file, in order.
+    pub fn spill(&self, buffer: &mut EntryBuffer) -> Result<Run> {
+        let (start, mut block) = (self.size_bytes(), vec![0; HEADER_BYTES]);
+        buffer.sort().list_pairs().try_for_each(|(key, value)| self.push(&mut block, key, value))?;
+        buffer.clear();
+        Ok(start..self.write(&mut block)?)
+    }
+
+    /// Passes the pairs of `runs` to `accept` in order, until that returns false.
+    pub fn merge(&self, mut runs: Vec<Run>, accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
+        while runs.len() > MAX_MERGED_RUNS {
+            let (start, mut block) = (self.size_bytes(), vec![0; HEADER_BYTES]);
+            let copy = |key: &[u8], value: &[u8]| self.push(&mut block, key, value).map(|()| true);
+            self.merge_once(runs.drain(..MAX_MERGED_RUNS).collect(), copy)?;
+            runs.push(start..self.write(&mut block)?);
         }
-        Ok(first..self.next_block)
+        self.merge_once(runs, accept)
     }
 
-    /// Passes the entries of `runs` to `accept` in order, unless the table is dropped or redefined meanwhile.
-    pub fn merge(&self, runs: Vec<Run>, mut accept: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
+    fn merge_once(&self, runs: Vec<Run>, mut accept: impl FnMut(&[u8], &[u8]) -> Result<bool>) -> Result<()> {
         let mut heads = BinaryHeap::new();
-        for blocks in runs {
-            let mut head = Head { block: Vec::new(), entry: 0..0, blocks };
+        for rest in runs {
+            let mut head = Box::new(Head { block: Vec::new(), key: 0..0, value: 0..0, freed_to: rest.start, rest });
             if self.advance(&mut head)? {
                 heads.push(Reverse(head));
             }
         }
         while let Some(mut first) = heads.peek_mut() {
-            accept(first.0.get())?;
+            if !accept(first.0.get_key(), &first.0.block[first.0.value.clone()])? {
+                break;
+            }
             if !self.advance(&mut first.0)? {
                 PeekMut::pop(first);
             }
@@ -77,47 +78,82 @@ impl Sorter {
         Ok(())
     }
 
-    /// Moves to a run's next entry. Returns false at its end.
-    fn advance(&self, head: &mut Head) -> Result<bool> {
-        if head.entry.end == head.block.len() {
-            let snapshot = self.store.snapshot.read().unwrap().clone();
-            let Some(number) = head.blocks.next().filter(|_| self.table.is_current()) else { return Ok(false) };
-            let tree = snapshot.tree(self.tree)?;
-            let block = tree.as_ref().map(|tree| tree.get(&number.to_be_bytes()[..])).transpose()?.flatten();
-            head.block = block.ok_or_else(|| Error::Storage("a sorted run is incomplete".into()))?.value().to_vec();
-            head.entry = 0..0;
+    fn push(&self, block: &mut Vec<u8>, key: &[u8], value: &[u8]) -> Result<()> {
+        for part in [key, value] {
+            block.extend((part.len() as u32).to_le_bytes());
+            block.extend_from_slice(part);
         }
-        let length = head.block[head.entry.end..].first_chunk().expect("an entry begins with its length");
-        let start = head.entry.end + length.len();
-        head.entry = start..start + u32::from_le_bytes(*length) as usize;
+        if block.len() < BLOCK_BYTES { Ok(()) } else { self.write(block).map(drop) }
+    }
+
+    /// Appends a block unless it is empty, and returns the file's new size.
+    fn write(&self, block: &mut Vec<u8>) -> Result<u64> {
+        if block.len() > HEADER_BYTES {
+            let offset = self.size_bytes.fetch_add(block.len() as u64, Relaxed);
+            let (header, content) = block.split_at_mut(HEADER_BYTES);
+            header[..LENGTH_BYTES].copy_from_slice(&(content.len() as u32).to_le_bytes());
+            header[LENGTH_BYTES..].copy_from_slice(&self.cipher.seal(offset, content));
+            self.disk.write(offset, block).map_err(|_| UNUSABLE)?;
+            block.truncate(HEADER_BYTES);
+        }
+        Ok(self.size_bytes())
+    }
+
+    /// Moves to a run's next pair. Returns false at its end.
+    fn advance(&self, head: &mut Head) -> Result<bool> {
+        if head.value.end == head.block.len() {
+            if head.rest.is_empty() {
+                return Ok(false);
+            }
+            self.read_block(head).ok_or(UNUSABLE)?;
+        }
+        let locate = |at: usize| at + LENGTH_BYTES..at + LENGTH_BYTES + read_length(&head.block[at..]);
+        head.key = locate(head.value.end);
+        head.value = locate(head.key.end);
         Ok(true)
     }
-}
 
-impl Drop for Sorter {
-    fn drop(&mut self) {
-        self.table.data.dropped_trees.lock().unwrap().push(self.tree.1);
-        self.table.data.temporary_trees.lock().unwrap().retain(|&id| id != self.tree.1);
+    fn read_block(&self, head: &mut Head) -> Option<()> {
+        let (offset, mut header) = (head.rest.start, [0; HEADER_BYTES]);
+        self.disk.read(offset, &mut header).ok()?;
+        head.rest.start =
+            Some(offset + (HEADER_BYTES + read_length(&header)) as u64).filter(|&it| it <= head.rest.end)?;
+        (head.key, head.value) = (0..0, 0..0);
+        head.block.resize(read_length(&header), 0);
+        self.disk.read(offset + HEADER_BYTES as u64, &mut head.block).ok()?;
+        if head.rest.is_empty() || head.rest.start - head.freed_to >= FREED_BYTES {
+            self.disk.free(std::mem::replace(&mut head.freed_to, head.rest.start)..head.rest.start).ok()?;
+        }
+        self.cipher.open(offset, &mut head.block, &header[LENGTH_BYTES..])
     }
 }
 
-/// The current entry of a run.
+/// The store's own file is unaffected, so only one table fails.
+const UNUSABLE: Error = Error::Unstorable("the temporary file in which it is sorted can't be written or read");
+
+fn read_length(data: &[u8]) -> usize {
+    u32::from_le_bytes(*data.first_chunk().expect("a block has whole lengths")) as usize
+}
+
+/// The current pair of a run.
 #[derive(PartialEq, Eq)]
 struct Head {
-    entry: Range<usize>,
-    blocks: Run,
+    key: Range<usize>,
+    value: Range<usize>,
     block: Vec<u8>,
+    rest: Run,
+    freed_to: u64,
 }
 
 impl Head {
-    fn get(&self) -> &[u8] {
-        &self.block[self.entry.clone()]
+    fn get_key(&self) -> &[u8] {
+        &self.block[self.key.clone()]
     }
 }
 
 impl Ord for Head {
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        self.get().cmp(other.get()).then(self.blocks.start.cmp(&other.blocks.start))
+        self.get_key().cmp(other.get_key()).then(self.rest.end.cmp(&other.rest.end))
     }
 }
 

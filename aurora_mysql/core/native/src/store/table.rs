@@ -1,14 +1,18 @@
 //! A table in the store. Its rows outlive its definitions.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
+use std::time::{Duration, Instant};
 
+use super::bloom::BloomFilter;
 use super::definition::{Definition, History, IndexId};
 use super::estimates::EstimateCache;
-use super::memtable::{Memtable, find_visible};
-use super::record::{Bytes, Schema};
+use super::memtable::{Memtable, Version};
+use super::partitions::TreeId;
+use super::record::{Record, Schema};
 use crate::error::Result;
 use crate::ids::Lsn;
 use crate::inline_key::InlineKey;
@@ -20,13 +24,26 @@ pub struct TableData {
     /// The table's number in the file.
     pub id: u64,
     pub memtable: RwLock<Memtable>,
-    /// The trees in which loads and builds sort entries.
-    pub temporary_trees: Mutex<Vec<IndexId>>,
-    /// The next flush deletes these trees: temporary ones, and indexes that a schema change has removed.
+    /// The next flush deletes the trees of these indexes, which a schema change has removed.
     pub dropped_trees: Mutex<Vec<IndexId>>,
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
-    pub has_exact_indexes: AtomicBool,
+    has_oversized_rows: AtomicBool,
+    /// The rows of bulk writes that the file still lacks, and when such rows were last announced or written.
+    bulk: Mutex<(usize, Option<Instant>)>,
+}
+
+impl TableData {
+    /// Counts `rows` as written. If they include rows of bulk writes, returns how many more of those will follow.
+    pub fn take_bulk_rows(&self, rows: usize) -> Option<usize> {
+        let mut bulk = Some(self.bulk.lock().unwrap()).filter(|bulk| bulk.0 > 0)?;
+        *bulk = (bulk.0.saturating_sub(rows), Some(Instant::now()));
+        Some(bulk.0)
+    }
+
+    pub fn is_quiet(&self, quiet_time: Duration) -> bool {
+        self.bulk.lock().unwrap().1.is_none_or(|time| time.elapsed() >= quiet_time)
+    }
 }
 
 /// One definition of a table. It can't be read once a later one has replaced it.
@@ -36,8 +53,8 @@ pub struct Table {
     /// The indexes that scans must not use yet.
     pub(super) unbuilt: RwLock<BTreeSet<IndexId>>,
     /// While an index is being filled, the primary keys that flushes have written. Those flushes write all of
-    /// their entries and the filler none, so the index has no outdated entry, and a search need not read the rows.
-    pub(super) flushed_keys: Mutex<Option<BTreeSet<InlineKey>>>,
+    /// their entries, and the filler checks its own, so the index has no outdated entry, and a search need not read rows.
+    pub(super) flushed_keys: Mutex<Option<OnceCell<BloomFilter>>>,
     is_replaced: AtomicBool,
     pub(super) estimates: EstimateCache,
 }
@@ -45,17 +62,16 @@ pub struct Table {
 impl Table {
     pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
         let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
-        let (temporary_trees, dropped_trees, is_dropped) = Default::default();
-        let (is_loading, has_exact_indexes) = (is_loading.into(), definition.history.has_exact_indexes.into());
-        let data =
-            TableData { id, memtable, temporary_trees, dropped_trees, is_loading, is_dropped, has_exact_indexes };
+        let (dropped_trees, is_dropped, bulk) = Default::default();
+        let (is_loading, has_oversized_rows) = (is_loading.into(), definition.history.has_oversized_rows.into());
+        let data = TableData { id, memtable, dropped_trees, is_loading, is_dropped, has_oversized_rows, bulk };
         Self::over(Arc::new(data), definition)
     }
 
     fn over(data: Arc<TableData>, definition: Definition) -> Self {
         let unbuilt = definition.history.unbuilt.clone();
         let is_unfilled = |id| data.is_loading.load(SeqCst) || unbuilt.contains(&id);
-        let flushed_keys = definition.list_index_ids().skip(1).any(is_unfilled).then(BTreeSet::new).into();
+        let flushed_keys = definition.list_index_ids().skip(1).any(is_unfilled).then(OnceCell::new).into();
         Self {
             data,
             unbuilt: unbuilt.into(),
@@ -82,14 +98,31 @@ impl Table {
     pub fn describe(&self) -> History {
         let mut history = self.definition.history.clone();
         history.unbuilt.clone_from(&self.unbuilt.read().unwrap());
-        history.has_exact_indexes = self.has_exact_indexes();
+        history.has_oversized_rows = self.has_oversized_rows();
         let ambiguous = (1..self.schema().indexes.len()).filter(|&number| self.schema().is_ambiguous(number));
         history.ambiguous = ambiguous.map(|number| self.definition.get_index_id(number)).collect();
         history
     }
 
-    pub fn has_exact_indexes(&self) -> bool {
-        self.data.has_exact_indexes.load(SeqCst)
+    /// Returns true if the table has had a row that was too large to store.
+    pub fn has_oversized_rows(&self) -> bool {
+        self.data.has_oversized_rows.load(SeqCst)
+    }
+
+    pub(super) fn note_record(&self, record: Record) {
+        if record.is_oversized() {
+            self.data.has_oversized_rows.store(true, SeqCst);
+        }
+    }
+
+    /// Announces the rows of a bulk write, for which the table's trees may get partitions.
+    pub fn expect_bulk_rows(&self, rows: usize) {
+        let mut bulk = self.data.bulk.lock().unwrap();
+        *bulk = (bulk.0 + rows, Some(Instant::now()));
+    }
+
+    pub(super) fn locate(&self, number: usize) -> TreeId {
+        TreeId(self.data.id, self.definition.get_index_id(number))
     }
 
     pub fn is_built(&self, number: usize) -> bool {
@@ -121,19 +154,17 @@ impl Table {
         memtable.min_lsn = memtable.min_lsn.max(lsn);
     }
 
-    /// Returns the memtable's records as of `lsn` in key order, and the LSN of the newest one.
-    pub(super) fn list_recent(&self, lsn: Lsn) -> (Vec<(InlineKey, Bytes)>, Lsn) {
-        let (mut writes, mut newest_lsn, mut from) = (Vec::new(), Lsn(0), Bound::<InlineKey>::Unbounded);
+    /// Returns the memtable's versions that the snapshots from `first_lsn` to `last_lsn` see, by key and then by LSN.
+    pub(super) fn list_recent(&self, first_lsn: Lsn, last_lsn: Lsn) -> Vec<(InlineKey, Version)> {
+        let (mut found, mut from) = (Vec::new(), Bound::<InlineKey>::Unbounded);
         loop {
             let memtable = self.data.memtable.read().unwrap();
             let mut rows = memtable.rows.range((from, Bound::Unbounded));
             for (key, versions) in rows.by_ref().take(ROWS_PER_LOCK) {
-                if let Some(version) = find_visible(versions, lsn) {
-                    newest_lsn = newest_lsn.max(version.lsn);
-                    writes.push((key.clone(), version.record.clone()));
-                }
+                let [first, end] = [first_lsn, last_lsn].map(|lsn| versions.partition_point(|it| it.lsn <= lsn));
+                found.extend(versions[first.saturating_sub(1)..end].iter().map(|it| (key.clone(), it.clone())));
             }
-            let Some((key, _)) = rows.next() else { return (writes, newest_lsn) };
+            let Some((key, _)) = rows.next() else { return found };
             from = Bound::Included(key.clone());
         }
     }

@@ -1,0 +1,95 @@
+//! Lets a thread that serves many sessions read the store without waiting for the disk.
+//!
+//! Inside `without_waiting`, a read of a page that neither redb nor the kernel has cached ends with `Error::Uncached`. The
+//! caller has another thread fetch that page, and then repeats the read.
+//!
+//! redb fails for good after any error of its file, so the file unwinds the stack instead, without the panic hook. A read
+//! of redb holds no lock at that point but a shared one, which unwinding doesn't poison.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::{LazyLock, Mutex};
+
+use super::file::EncryptedFile;
+use crate::error::{Error, Result};
+
+/// This many pages of native sessions are read at a time, and the second number may queue.
+const FETCH_THREADS: usize = 16;
+const MAX_QUEUED_FETCHES: usize = 4096;
+
+thread_local! {
+    /// The number of pages that this thread has read from the file.
+    pub static PAGES_READ: Cell<usize> = const { Cell::new(0) };
+    static AVOIDS_WAITS: Cell<bool> = const { Cell::new(false) };
+    static MAY_UNWIND: Cell<bool> = const { Cell::new(false) };
+    static MISSED: Cell<Option<MissedPages>> = const { Cell::new(None) };
+}
+
+pub struct MissedPages {
+    pub(super) file: Arc<EncryptedFile>,
+    pub(super) numbers: Range<u64>,
+}
+
+type Fetch = (MissedPages, Box<dyn FnOnce() + Send>);
+
+impl MissedPages {
+    /// Waits until the kernel has cached the pages.
+    pub fn fetch(&self) {
+        self.file.fetch(self.numbers.clone());
+    }
+
+    /// Has another thread fetch the pages and call `on_fetched`. Returns false if no thread can take them.
+    pub fn try_start_fetch(self, on_fetched: impl FnOnce() + Send + 'static) -> bool {
+        static QUEUE: LazyLock<SyncSender<Fetch>> = LazyLock::new(start_fetch_threads);
+        QUEUE.try_send((self, Box::new(on_fetched))).is_ok()
+    }
+}
+
+/// Starts as many of the threads as the system allows. Without any, the queue is disconnected.
+fn start_fetch_threads() -> SyncSender<Fetch> {
+    let (sender, receiver) = sync_channel::<Fetch>(MAX_QUEUED_FETCHES);
+    for receiver in std::iter::repeat_n(Arc::new(Mutex::new(receiver)), FETCH_THREADS) {
+        let serve = move || {
+            for (pages, on_fetched) in std::iter::from_fn(|| receiver.lock().unwrap().recv().ok()) {
+                pages.fetch();
+                on_fetched();
+            }
+        };
+        if std::thread::Builder::new().name("page-reader".into()).spawn(serve).is_err() {
+            break;
+        }
+    }
+    sender
+}
+
+/// Runs `work`, and also returns the pages for which its last failed read would have had to wait.
+#[inline]
+pub fn without_waiting<T>(work: impl FnOnce() -> T) -> (T, Option<MissedPages>) {
+    let before = AVOIDS_WAITS.replace(true);
+    let result = work();
+    AVOIDS_WAITS.set(before);
+    (result, MISSED.take())
+}
+
+/// Runs a read of redb that may be abandoned at any page. It must not hold a mutex while it reads.
+#[inline]
+pub(super) fn catch_miss<T>(read: impl FnOnce() -> T) -> Result<T> {
+    let before = MAY_UNWIND.replace(AVOIDS_WAITS.get());
+    let result = catch_unwind(AssertUnwindSafe(read));
+    MAY_UNWIND.set(before);
+    result.map_err(|payload| {
+        MISSED.set(Some(*payload.downcast().unwrap_or_else(|panic| resume_unwind(panic))));
+        Error::Uncached
+    })
+}
+
+pub(super) fn must_not_wait() -> bool {
+    MAY_UNWIND.get()
+}
+
+pub(super) fn abandon_read(pages: MissedPages) -> ! {
+    resume_unwind(Box::new(pages))
+}
