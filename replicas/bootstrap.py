@@ -38,7 +38,7 @@ from replicas.unusable import UNUSABLE, UnusableMark, read_mark
 log = logging.getLogger(__name__)
 
 FILE_NAME = "materialisation.duckdb"
-_BATCH_COMMITS = 500
+_BATCH_COMMITS, _BATCH_BYTES = 500, 16 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,9 +108,9 @@ async def open_engine(
                 redo=redo,
             )
             if source.checkpoint is not None and source.checkpoint.redo:
-                await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint)))
+                await _ingest(engine, archived_commits(checkpoints.read_redo(source.checkpoint), directory))
             if (source.is_fallback or not source.is_own) and engine.visible_lsn < first_lsn - 1:
-                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1))
+                await _ingest(engine, _read_until(read_archive(engine.visible_lsn + 1), first_lsn - 1, directory))
             if engine.visible_lsn >= first_lsn - 1:
                 return engine
             log.warning("the %s ends at LSN %d, the log begins at %d", source, engine.visible_lsn, first_lsn)
@@ -227,9 +227,9 @@ def _start_from(file: BlockFile, checkpoint: Checkpoint, store: CheckpointStore,
     log.info("hydrating the checkpoint at LSN %d, %d bytes", checkpoint.lsn, checkpoint.size_bytes)
 
 
-def _read_until(records: Iterable[Record], lsn: int) -> Iterator[Commit]:
+def _read_until(records: Iterable[Record], lsn: int, directory: Path) -> Iterator[Commit]:
     """Yield the commits up to the first that reaches `lsn`."""
-    for commit in filter(None, map(CommitAssembler().feed, records)):
+    for commit in filter(None, map(CommitAssembler(directory).feed, records)):
         yield commit
         if commit.lsn >= lsn:
             return
@@ -242,7 +242,12 @@ async def _ingest(engine: Engine, commits: Iterator[Commit]) -> None:
 
 
 def _next_batch(commits: Iterator[Commit]) -> list[Commit]:
-    return list(itertools.islice(commits, _BATCH_COMMITS))
+    batch, size_bytes = [], 0
+    for commit in itertools.islice(commits, _BATCH_COMMITS):
+        batch.append(commit)
+        if (size_bytes := size_bytes + commit.size_bytes) >= _BATCH_BYTES:
+            break
+    return batch
 
 
 def _discard(directory: Path) -> None:

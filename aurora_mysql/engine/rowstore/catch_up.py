@@ -151,7 +151,7 @@ class CatchUp:
     def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
         """Yield the commits that end between two LSNs, in batches."""
         first_lsn = find_first_lsn(next(self._read_records(first_lsn, first_lsn)))
-        assembler, records = CommitAssembler(), self._read_records(first_lsn, last_lsn)
+        assembler, records = CommitAssembler(self._file.path.parent), self._read_records(first_lsn, last_lsn)
         while first_lsn <= last_lsn:
             commits, size_bytes = [], 0
             for record in islice(records, _BATCH_RECORDS):

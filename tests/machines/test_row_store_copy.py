@@ -1,0 +1,34 @@
+"""A reader of an encrypted cluster copies the row store of another machine."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import pytest
+
+from aurora_mysql.engine.rowstore.load_policy import LARGE_TABLE_ROWS
+from tests.support.cluster import wait_for
+from tests.support.machines.fleet import Fleet
+
+pytestmark = [pytest.mark.cluster, pytest.mark.fault]
+
+
+def test_a_new_machine_copies_the_row_store(tmp_path):
+    config = f'[failover]\nhang_timeout_s = 4.0\n[encryption]\nkey = "local:{tmp_path / "key"}"\n'
+    with closing(Fleet(tmp_path, config)) as fleet:
+        fleet.bootstrap("--readers", "0")
+        fleet.query(1, "CREATE DATABASE d")
+        fleet.query(1, "CREATE TABLE d.n SELECT 0 AS n" + "".join(f" UNION SELECT {n}" for n in range(1, 50)))
+        fleet.query(1, "CREATE TABLE d.t (id INT PRIMARY KEY, s VARCHAR(9))")
+        fleet.query(1, "INSERT INTO d.t SELECT (a.n * 50 + b.n) * 50 + c.n, 'secret' FROM d.n a, d.n b, d.n c")
+        assert fleet.query(1, "SELECT COUNT(*) FROM d.t")[0][0] > LARGE_TABLE_ROWS
+
+        def count_warm():
+            return sum(one["is_warm"] for one in (fleet[1].status() or {}).get("instances", ()))
+
+        wait_for(lambda: list(tmp_path.rglob("row-store")) and count_warm(), 60, "the writer's row store")
+        fleet.join(2)
+        wait_for(lambda: count_warm() == 2, 60, "the reader")
+        assert "copied the row store of" in fleet[2].logs() and "is discarded" not in fleet.logs()
+        assert fleet.query(2, "SELECT s, @@innodb_read_only FROM d.t WHERE id = 77777", "reader") == [("secret", 1)]
+        assert [b"secret" in path.read_bytes() for path in tmp_path.rglob("row-store")] == [False, False]
