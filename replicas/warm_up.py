@@ -6,6 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 
 from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.engine import Engine
@@ -40,10 +41,15 @@ class WarmUp:
         self.is_overdue = False
         self._copied_at_s: dict[str, float] = {}
         self._task: asyncio.Task[None] | None = None
+        self._is_current = asyncio.Event()
 
-    def start(self) -> None:
-        """Fill the store now and whenever it loses its file. Call this when `peers` and the tables are known."""
-        self._task = self._task or asyncio.create_task(self._run(), name="warm-up")
+    def start(self, peers: Sequence[Peer]) -> None:
+        """Fill the store now and whenever it loses its file."""
+        self.peers, self._task = peers, asyncio.create_task(self._run(), name="warm-up")
+
+    def mark_current(self) -> None:
+        """Record that `peers` and the engine's tables are up to date, so that tables without a source are built."""
+        self._is_current.set()
 
     async def stop(self) -> None:
         if self._task is not None:
@@ -54,13 +60,29 @@ class WarmUp:
         while True:
             await self._warming.needs_file.wait()
             try:
-                await self._copy_from_peers()
+                await self._fill()
             except Exception:
                 log.exception("copying a row store failed unexpectedly")
             self._warming.allow_large_loads()
 
-    async def _copy_from_peers(self) -> None:
+    async def _fill(self) -> None:
         attempts: dict[str, int] = {}
+        while not self._is_current.is_set():  # the copy runs while the engine is still replaying the redo
+            await self._copy_from_peers(attempts)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_FILL_POLL_S):
+                    await self._is_current.wait()
+        await self._copy_from_peers(attempts)
+        self._drop_prepared_indexes()
+
+    def _drop_prepared_indexes(self) -> None:
+        """Drop the indexes that the saved file has for an ALTER TABLE that never committed."""
+        row_store = self._engine.row_store
+        for table_id, _ in row_store.list_loaded():
+            if (stored := row_store.table(table_id)) and stored.copy and stored.copy.last_layout.more_indexes:
+                row_store.prepare_indexes(stored.keys.table, [])
+
+    async def _copy_from_peers(self, attempts: dict[str, int]) -> None:
         while await self._needs_copy() and (peer := self._choose_peer(attempts)) is not None:
             await asyncio.sleep(_RETRY_S * attempts.get(peer.id, 0))
             began_s = time.monotonic()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
 from contextlib import closing
 
 import pytest
@@ -14,6 +16,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 
 def test_a_new_machine_copies_the_row_store(tmp_path):
+    subprocess.run([sys.executable, "-m", "aurora_mysql", "key", "create", tmp_path / "key"], check=True)
     config = f'[failover]\nhang_timeout_s = 4.0\n[encryption]\nkey = "local:{tmp_path / "key"}"\n'
     with closing(Fleet(tmp_path, config)) as fleet:
         fleet.bootstrap("--readers", "0")

@@ -33,7 +33,7 @@ class ClientAccess:
         settled_vdl = instance.volume_reader.recoverable_vdl
         await wait_until_caught_up(engine, receiver, settled_vdl, instance.config.writer_wait_s)
         engine.row_store.mark_current()
-        warm_up.start()
+        warm_up.mark_current()
         async with self._role_lock:
             await self._listen_on_own_address()
         while True:

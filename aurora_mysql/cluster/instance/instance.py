@@ -213,6 +213,7 @@ class Instance(InstanceContext):
         if engine.failure is not None:
             self._on_engine_failure(engine.failure)
         self._engine, self.warm_up = engine, WarmUp(engine, self.directory.token(), config.warm_timeout_s)
+        self.warm_up.start(self._routing.peers)
         assert isinstance(engine.column_store.file, CheckedFile)
         self._damage_watch = DamageWatch(engine.column_store.file, self._verify_repair, self._on_engine_failure)
         self._checkpointer = Checkpointer(engine, self.checkpoints)
@@ -342,6 +343,8 @@ class Instance(InstanceContext):
     async def _handle(self, op: str, args: dict[str, Any]) -> Any:
         if op == "hello":
             self._heartbeat.set_target(int(args["heartbeat_port"]))
+            if self._status == "starting":  # assignments come only later
+                self._routing.set_peers(args.get("peers", ()))
             if args.get("follows_upgrade"):
                 self._follows_upgrade = True
                 self._processes.set_first_id(random.randrange(1 << 25, 1 << 31))
@@ -413,7 +416,7 @@ class Instance(InstanceContext):
             raise ControlError("not ready")
         if not engine.is_writer:
             self._status = "promoting"
-            self.warm_up.start()
+            self.warm_up.mark_current()
             await self._routing.commit_mark.replace(_WRITER_CHECK_INTERVAL_S)
             try:
                 self._role.term = await WriterTerm.begin(self, receiver, min_epoch=min_epoch)

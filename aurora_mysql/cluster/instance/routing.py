@@ -29,6 +29,7 @@ class InstanceRouting:
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
         self._sender: StoreSender | None = None
+        self.peers: list[Peer] = []
         self.port = 0
         self.commit_mark: CommitMark
 
@@ -61,16 +62,16 @@ class InstanceRouting:
 
     def set_peers(self, peers: Sequence[Mapping[str, Any]]) -> None:
         """Apply the `peers` of the supervisor's assignment."""
-        instance = self._instance
-        if instance.warm_up is not None:
-            others = [one for one in peers if one["id"] != instance.spec.id]
-            instance.warm_up.peers = [Peer(*(one[field.name] for field in fields(Peer))) for one in others]
+        others = [one for one in peers if one["id"] != self._instance.spec.id]
+        self.peers = [Peer(*(one[field.name] for field in fields(Peer))) for one in others]
+        if self._instance.warm_up is not None:
+            self._instance.warm_up.peers = self.peers
 
     def list_read_ports(self, stream: RedoStreamServer | None) -> dict[str, int]:
         """Return the read offload port of each connected reader that serves clients, by instance id."""
-        if stream is None or self._instance.warm_up is None:
+        if stream is None:
             return {}
-        serving = {peer.id for peer in self._instance.warm_up.peers}
+        serving = {peer.id for peer in self.peers}
         return {name: one.read_port for name, one in stream.followers.items() if one.read_port and name in serving}
 
     def set_writer(self, writer: dict[str, Any] | None) -> None:

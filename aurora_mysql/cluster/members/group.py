@@ -51,6 +51,8 @@ class InstanceGroup(ABC):
     async def promote(self, member: InstanceHandle) -> None: ...
     @abstractmethod
     async def assign(self) -> bool: ...
+    @abstractmethod
+    def _list_peers(self) -> list[dict[str, Any]]: ...
 
     def prepare_forks(self) -> None:
         """Start the fork server, because instances are about to be restarted."""
@@ -88,7 +90,7 @@ class InstanceGroup(ABC):
             forks=self._forks,
             root=self.root,
         )
-        self.members[spec.id] = member
+        self.members[spec.id], member.list_peers = member, self._list_peers
         member.watcher = asyncio.create_task(self._watch(member), name=f"watch-{spec.id}")
         member.watcher.add_done_callback(partial(self._end_if_watch_failed, spec.id))
         return member

@@ -53,6 +53,8 @@ class InstanceHandle:
         self.is_stepping_down = False
         #: The next process accepts sessions transferred from the previous release.
         self.follows_upgrade = False
+        #: Returns the instances whose row stores a starting process may copy.
+        self.list_peers: Callable[[], list[dict[str, Any]]] = list
         self.assigned: dict[str, Any] | None = None
         self._adopted = False
         self._link_port = 0
@@ -191,7 +193,7 @@ class InstanceHandle:
             return None
         try:
             status: dict[str, Any] = await client.call(
-                "hello", heartbeat_port=heartbeat_port, follows_upgrade=self.follows_upgrade
+                "hello", heartbeat_port=heartbeat_port, follows_upgrade=self.follows_upgrade, peers=self.list_peers()
             )
         except ControlError as error:
             log.info("instance %s: %s", self.id, error)

@@ -65,11 +65,14 @@ class Pair:
 
     async def assert_filled(self):
         self.warming.update()
-        self.warm_up.start()
+        if self.warm_up._task is None:
+            self.warm_up.start(self.warm_up.peers)
+        self.warm_up.mark_current()
         await until(lambda: self.warming.is_warm and not self.warming.needs_file.is_set())
         theirs = self.writer.get_stored()
         ours = self.reader.row_store.table(theirs.keys.table.id)
         await self.writer.settle()
+        await self.reader.row_store.loader.wait_until_idle()
         for index in range(len(theirs.layout.indexes)):
             expected, found = (list(one.scan(index, [((), ())], NEWEST, 10**6)) for one in (theirs, ours))
             assert found == expected and len(found) >= ROWS
@@ -162,6 +165,21 @@ def test_a_failed_copy_falls_back_to_another_peer_or_a_build(fault, has_second_p
         await pair.assert_filled()
         assert pair.loads == ([] if has_second_peer else ["t"])
         assert ("copied the row store of second" in caplog.text) == has_second_peer
+
+    with_pair(tmp_path, work)
+
+
+def test_the_copy_begins_before_the_reader_has_replayed_the_redo(tmp_path):
+    async def work(pair):
+        await pair.writer.run("DELETE FROM t WHERE id = 1", "ALTER TABLE t ADD c INT", "INSERT INTO t (id) VALUES (-1)")
+        await pair.writer.settle()
+        table = pair.writer.get_stored().keys.table
+        await until(pair.writer.engine.row_store.prepare_indexes(table, [["c"]]))
+        pair.warm_up.start(pair.warm_up.peers)
+        await until(lambda: pair.warming.activity == "catching up")
+        await pair.follow()
+        await pair.assert_filled()
+        assert pair.loads == [] and not pair.reader.row_store.table(table.id).copy.last_layout.more_indexes
 
     with_pair(tmp_path, work)
 
