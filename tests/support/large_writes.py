@@ -7,6 +7,7 @@ from collections import Counter
 import pytest
 
 from aurora_mysql.engine import state
+from aurora_mysql.engine.rows import large_overlay
 from aurora_mysql.engine.transaction import write_input
 from aurora_mysql.redo import spilled_changes
 from aurora_mysql.sql.context.plan import PlanContext
@@ -35,6 +36,7 @@ def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 
     monkeypatch.setattr(state, "_UNCOMMITTED_MEMORY_DIVISOR", state.memory_bytes() // (250 * batch_rows))
     monkeypatch.setattr(write_input, "SPOOL_BYTES", 50 * batch_rows)
     monkeypatch.setattr(spilled_changes, "MEMORY_BYTES", 0)
+    monkeypatch.setattr(large_overlay, "MEMORY_BYTES", 0)
     for module in (write_input, locked_rows, insert, update):
         monkeypatch.setattr(module, "BATCH_ROWS", batch_rows)
     for module in (requests, row_inserter, insert, update):

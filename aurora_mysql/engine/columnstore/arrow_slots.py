@@ -11,6 +11,8 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
+from aurora_mysql.engine.rows.large_overlay import SpooledBatches
+
 _MAX_SLOTS = 16
 #: DuckDB's planner doesn't know the size of a slot, and must know that of a larger table.
 _MAX_SLOT_ROWS = 2048
@@ -40,10 +42,10 @@ class ArrowSlots:
         self._numbers: dict[str, int] = {}
         self._registered: set[str] = set()
 
-    def put(self, name: str, table: pa.Table) -> str:
+    def put(self, name: str, table: pa.Table | SpooledBatches) -> str:
         """Return a relation that has the rows of `table` until the transaction ends or `name` is used again."""
         number = self._numbers.setdefault(name, len(self._numbers))
-        if number < len(self._slots) and table.num_rows <= _MAX_SLOT_ROWS:
+        if number < len(self._slots) and isinstance(table, pa.Table) and table.num_rows <= _MAX_SLOT_ROWS:
             self._slots[number].table = table
             return self._slots[number].name
         self._registered.add(name)

@@ -24,6 +24,7 @@ from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key, TableKeys, make_picker
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
+from aurora_mysql.engine.rows.large_overlay import LargeOverlay
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.redo.record import Commit, Row
 
@@ -79,9 +80,10 @@ def install_overlay(
     images: dict[Key, Row | None],
     base: TemporaryRows | None = None,
     source: str = "",
+    large: LargeOverlay | None = None,
 ) -> None:
     """Overlay `images` (None if deleted) on the table, on temporary rows `base` or on the relation `source`, in the
-    open transaction of the slots' cursor."""
+    open transaction of the slots' cursor. The rows of `large` are newer than those."""
     name = table.physical_name
     names, selected = [*layout.names, *layout.hidden_names], _select_collated(layout)
     source = source or f"vol.main.{name}"
@@ -97,6 +99,11 @@ def install_overlay(
         query += f" ANTI JOIN {slots.put(f'aurora_keys_{table.id}', layout.keys(list(images)))} k ON ({match})"
     if rows := [row for row in images.values() if row is not None]:
         query += f" UNION ALL SELECT {selected} FROM {slots.put(f'aurora_rows_{table.id}', layout.rows(rows))}"
+    if large is not None:
+        changed = slots.put(f"aurora_large_keys_{table.id}", large.keys.to_relation())
+        written = slots.put(f"aurora_large_rows_{table.id}", large.rows.to_relation())
+        query = f"SELECT b.* FROM ({query}) b ANTI JOIN {changed} k ON {match_keys('b', layout.key_names)}"
+        query += f" UNION ALL SELECT {selected} FROM {written}"
     # Each query binds the view anyway. SQL with keys in it is not worth caching.
     sql = f"CREATE OR REPLACE TEMP VIEW {name} WITH (DEFER_BINDING) AS {query}"
     slots.cursor.execute(sql if compares else parse_cached(slots.cursor, sql))

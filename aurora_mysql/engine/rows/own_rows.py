@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Any
 
 from aurora_mysql.core import _native
@@ -20,6 +21,14 @@ _SLICE_BYTES = 128 << 10
 #: More rows, or rows that take more than one part, are read in parts on a worker thread.
 _MAX_INLINE_ROWS = 2000
 PART_BYTES = 4 << 20
+
+
+@contextmanager
+def reporting_spill_errors() -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise spill_error(error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG), str(error)) from error
 
 
 class OwnRows:
@@ -95,10 +104,8 @@ class OwnRows:
         if not self.is_large:
             rows, old_values, deleted, _ = self.native.list_net_changes()
             return [build_change(self.keys, rows, old_values, deleted)] if rows or deleted else []
-        try:
+        with reporting_spill_errors():
             return await asyncio.to_thread(list, map(spool.add, self._read_changes()))
-        except OSError as error:
-            raise spill_error(error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG), str(error)) from error
 
     def _read_changes(self) -> Iterator[TableChange]:
         start: bytes | None = b""

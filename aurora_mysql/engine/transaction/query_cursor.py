@@ -23,6 +23,7 @@ from aurora_mysql.engine.columnstore.snapshot import (
 )
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rows.large_overlay import LargeOverlay, build_large_overlay
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb
@@ -145,12 +146,12 @@ async def _reading_newest(
     # A table without its delta would be at an earlier commit than the others.
     with engine.apply_queue.keeping_merged(tables if len(tables) > 1 else ()):
         await engine.apply_queue.wait(_get_last_lsn(tx, tables), tables)
-        own: list[tuple[Table, dict[Key, Row | None]]] = []
+        own: list[tuple[Table, dict[Key, Row | None], LargeOverlay | None]] = []
         for table in tables:
             images: dict[Key, Row | None] = {}
-            await _collect_uncommitted(tx, table, images, is_dirty)
-            if images or table.temporary:
-                own.append((table, images))
+            large = await _collect_uncommitted(tx, table, images, is_dirty)
+            if images or large or table.temporary:
+                own.append((table, images, large))
         cursor = await _borrow_with_overlay(tx, own)
         try:
             yield cursor
@@ -165,31 +166,41 @@ def _get_last_lsn(tx: Transaction, tables: Sequence[Table]) -> int:
     return max([tx.engine.row_store.changes.last_lsn(table.id) for table in tables], default=0)
 
 
-async def _collect_uncommitted(tx: Transaction, table: Table, images: dict[Key, Row | None], is_dirty: bool) -> None:
-    """Add the transaction's own rows to `images`, and for a dirty read those of the others."""
-    for other in tx.engine.native.core.list_writers(table.id) if is_dirty else ():
-        if other.id != tx.id:
-            await OwnRows(other, tx.engine.keys_of(table)).collect_images(images)
-    if tx.has_writes:
-        await tx.own_rows(table).collect_images(images)
+async def _collect_uncommitted(
+    tx: Transaction, table: Table, images: dict[Key, Row | None], is_dirty: bool
+) -> LargeOverlay | None:
+    """Add the transaction's own rows to `images`, and for a dirty read those of the others. Return them if many."""
+    engine = tx.engine
+    others = engine.native.core.list_writers(table.id) if is_dirty else ()
+    writers = [OwnRows(other, engine.keys_of(table)) for other in others if other.id != tx.id]
+    writers += [tx.own_rows(table)] if tx.has_writes else []
+    large = []
+    for own in writers:
+        if own.is_large:
+            large.append(own)
+        else:
+            await own.collect_images(images)
+    if not large:
+        return None
+    return await asyncio.to_thread(build_large_overlay, engine.layout_of(table), large, engine.directory, tx.ctx)
 
 
 async def _borrow_with_overlay(
-    tx: Transaction, own: Sequence[tuple[Table, dict[Key, Row | None]]]
+    tx: Transaction, own: Sequence[tuple[Table, dict[Key, Row | None], LargeOverlay | None]]
 ) -> duckdb.DuckDBPyConnection:
     """Borrow a cursor that sees the given uncommitted rows of each table."""
     engine = tx.engine
     if not own:
         return engine.column_store.borrow()
-    overlays = [(table, engine.layout_of(table), images, _find_base(tx, table)) for table, images in own]
+    overlays = [(table, engine.layout_of(table), images, _find_base(tx, table), large) for table, images, large in own]
     end = partial(end_cursor, engine.column_store)
 
     def prepare() -> duckdb.DuckDBPyConnection:
         cursor = engine.column_store.borrow()
         try:
             cursor.execute(parse_cached(cursor, "BEGIN"))
-            for table, layout, images, base in overlays:
-                install_overlay(engine.column_store.get_slots(cursor), table, layout, images, base)
+            for table, layout, images, base, large in overlays:
+                install_overlay(engine.column_store.get_slots(cursor), table, layout, images, base, large=large)
         except BaseException:
             end(cursor)
             raise
@@ -220,19 +231,19 @@ async def _refresh_overlays(
         if overlay is not None and overlay.version == version and table.id not in supplied:
             continue
         images = dict(snapshot.images(own.keys))
-        await _collect_uncommitted(tx, table, images, is_dirty)
+        large = await _collect_uncommitted(tx, table, images, is_dirty)
         has_source = table.id in supplied or table.id in snapshot.sources or table.storage_name in snapshot.deltas
-        if images or overlay is not None or base is not None or has_source:
-            stale.append((table, engine.layout_of(table), images, base, version))
+        if images or large or overlay is not None or base is not None or has_source:
+            stale.append((table, engine.layout_of(table), images, base, large, version))
     if stale:
         slots = engine.column_store.get_slots(snapshot.cursor)
 
         def install(cursor: duckdb.DuckDBPyConnection) -> None:
-            for table, layout, images, base, version in stale:
+            for table, layout, images, base, large, version in stale:
                 snapshot.overlays[table.id] = Overlay(None)
                 rows = supplied.get(table.id)
                 source = snapshot.get_source(table) if rows is None else put_rows(slots, layout, layout.rows(rows))
-                install_overlay(slots, table, layout, images, base, source)
+                install_overlay(slots, table, layout, images, base, source, large)
                 snapshot.overlays[table.id] = Overlay(version if rows is None else None)
 
         await call_duckdb(tx, snapshot.cursor, install)

@@ -10,6 +10,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.rows import large_overlay
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.transaction import duckdb_calls, large_writes, write_input
 from aurora_mysql.sql.statements.row_writer import requests
@@ -178,8 +179,9 @@ def fill(session, start, stop):
 
 
 @pytest.fixture
-def spilled(server, session):
+def spilled(server, session, monkeypatch):
     """Give `session` 10,000 uncommitted rows. Another transaction keeps it from locking the whole table."""
+    monkeypatch.setattr(large_overlay, "MEMORY_BYTES", 0)
     query(session, "CREATE TABLE u (id CHAR(32) PRIMARY KEY, n INT UNIQUE, g INT, text TEXT, KEY (g))")
     with server.connect() as other:
         for sql in ("BEGIN", "INSERT INTO u (id) VALUES ('other')"):
