@@ -169,7 +169,9 @@ class Applier:
         store = self._column_store
         with store.file.waiting_out_outages():
             while any(names is None or name in names for name in self.deltas):
-                writer = BatchWriter(store, self.indexes, partial(self._layout, self.catalog), self.applied_lsn)
+                writer = BatchWriter(
+                    store, self.indexes, self.sorted_keys, partial(self._layout, self.catalog), self.applied_lsn
+                )
                 is_written = False
                 try:
                     store.root.execute(parse_cached(store.root, "BEGIN"))
@@ -239,7 +241,9 @@ class Applier:
         """Apply the batch, or roll back and return False after marking a table crashed or raising the memory limit."""
         store, commits, catalog = self._column_store, batch.commits, self.catalog
         con, memory, lsns = store.root, store.memory, range(commits[0].lsn, commits[-1].lsn + 1)
-        writer = BatchWriter(store, self.indexes, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed)
+        writer = BatchWriter(
+            store, self.indexes, self.sorted_keys, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed
+        )
         self._changed_tables.clear()
         try:
             if self._staged_change is None:

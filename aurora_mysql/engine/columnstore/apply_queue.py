@@ -34,8 +34,11 @@ _MIN_ROWS_PER_INTERVAL = 250
 _MAX_INTERVALS = 4
 #: A checkpoint is due when it would free 1/N of DuckDB's memory limit.
 _CHECKPOINT_MEMORY_DIVISOR = 8
+#: A checkpoint is also due after this many commits, which a restart would need seconds to replay.
+_CHECKPOINT_COMMITS = 50_000
 #: An overdue checkpoint that is blocked is retried this many times per checkpoint period.
 _RETRIES_PER_PERIOD = 60
+_BLOCKED_RETRY_S = 15.0
 #: A checkpoint waits for DuckDB transactions younger than this, polling at the interval below.
 _SHORT_READ_S = 4.0
 _POLL_INTERVAL_S = 0.005
@@ -114,6 +117,7 @@ class ApplyQueue:
         #: Starts at the first change after a checkpoint. Each time it fires, it marks the next checkpoint overdue.
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
+        self._commits_since_checkpoint, self._retry_at_s = 0, 0.0
         #: Held while the file must not be checkpointed (it is about to be frozen).
         self.file_lock = asyncio.Lock()
         #: Held by the task that is changing DuckDB or its file.
@@ -139,9 +143,8 @@ class ApplyQueue:
             self._batches.append([commit])
             self._last_batch_rows = rows
         self._work.set()
-        if self.pending_rows >= self._options.apply_soon_rows and self._has_full_batch():
-            self._urgent.set()
-        if 2 * self.pending_bytes > self._max_bytes:
+        is_half_full = 2 * self.pending_bytes > self._max_bytes
+        if is_half_full or (self.pending_rows >= self._options.apply_soon_rows and self._has_full_batch()):
             self._urgent.set()
 
     def record_read(self) -> None:
@@ -325,7 +328,7 @@ class ApplyQueue:
             if self._overdue_timer is not None:
                 self._overdue_timer.cancel()
                 self._overdue_timer = None
-            self._is_overdue = False
+            self._is_overdue, self._commits_since_checkpoint = False, 0
             self.checkpointed_lsn, self.checkpointed_time_us = lsn, self._applier.checkpointed_time_us
         return lsn
 
@@ -376,8 +379,7 @@ class ApplyQueue:
                     self._urgent.set()
                 due, self._is_overdue = self._is_checkpoint_due(), False
                 if due and not self.file_lock.locked():
-                    with suppress(CheckpointBlockedError):  # retried after a later batch
-                        await self.checkpoint()
+                    await self._try_checkpoint()
                 if freed is not None:
                     freed.set()
         except Exception as error:
@@ -385,6 +387,15 @@ class ApplyQueue:
         finally:
             for event in filter(None, (freed, self._memory_freed)):
                 event.set()
+
+    async def _try_checkpoint(self) -> None:
+        """Checkpoint, unless that is blocked. Each attempt merges the deltas, so they make it rarer."""
+        if self._applier.deltas and time.monotonic() < self._retry_at_s:
+            return
+        try:
+            await self.checkpoint()
+        except CheckpointBlockedError:
+            self._retry_at_s = time.monotonic() + _BLOCKED_RETRY_S
 
     def _fail(self, error: Exception) -> None:
         if self._failure is not None:
@@ -408,6 +419,7 @@ class ApplyQueue:
         """
         if (
             self._is_overdue
+            or self._commits_since_checkpoint >= _CHECKPOINT_COMMITS
             or self._applier.reclaimable_bytes > self._options.memory_limit_bytes // _CHECKPOINT_MEMORY_DIVISOR
         ):
             return True
@@ -438,6 +450,7 @@ class ApplyQueue:
         )
         await asyncio.get_running_loop().run_in_executor(self._thread, apply)
         count = len(batch)
+        self._commits_since_checkpoint += count
         # Drop these references so that commits are freed chunk by chunk, not in one long pause.
         del apply
         batch.clear()

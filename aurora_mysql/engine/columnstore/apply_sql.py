@@ -118,12 +118,14 @@ class RowStatements:
         if len(rows):
             self._rows.run(self._insert, rows)
 
-    def merge(self, delta: Delta) -> None:
+    def merge(self, delta: Delta, places: Sequence[str]) -> None:
+        """Write a delta. `places` are conditions that together cover the rows to delete, if such are known."""
+        for sql in [f"{self._delete} AND {place}" for place in places] or [self._delete]:
+            self._keys.run(sql, delta.keys.drop_columns(STEP))
         if delta.steps == 1:
-            self.replace(delta.keys.drop_columns(STEP), delta.rows.drop_columns(STEP))
+            self._rows.run(self._insert, delta.rows.drop_columns(STEP))
             return
         con, rows, keys = self._con, "aurora_delta_rows", "aurora_delta_keys"
-        self._keys.run(self._delete, delta.keys.drop_columns(STEP))
         con.register(rows, delta.rows).register(keys, delta.keys)
         con.execute(self._insert_from + build_net_rows(rows, keys, self.arrow.key_names))
         con.unregister(rows).unregister(keys)

@@ -18,6 +18,7 @@ from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
+from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.rows.changes import CHANGE_ROWS
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import TableChange
@@ -53,12 +54,13 @@ class BatchWriter:
         self,
         store: ColumnStore,
         indexes: LocalIndexes,
+        sorted_keys: SortedKeys,
         get_statements: Callable[[int], RowStatements],
         first_lsn: int,
         streamed: Collection[int] = (),
     ) -> None:
         self._store, self._indexes, self._get_statements = store, indexes, get_statements
-        self._first_lsn, self._streamed = first_lsn, streamed
+        self._first_lsn, self._streamed, self._sorted_keys = first_lsn, streamed, sorted_keys
         self.deltas = dict(store.deltas)
         self._pending: dict[int, NetChange] = {}
         self._columnar: dict[int, _ColumnarChanges] = {}
@@ -174,7 +176,7 @@ class BatchWriter:
     def _complete(self, name: str) -> None:
         """Make DuckDB's table show all that was deferred."""
         if (delta := self.deltas.pop(name, None)) is not None:
-            self._select_table(delta.table.id).merge(delta)
+            self._select_table(delta.table.id).merge(delta, self._sorted_keys.locate(delta))
             self.merged_bytes += delta.size_bytes
         else:
             self._select_table(self._queued.pop(name).table.id).delete_queued()

@@ -99,6 +99,9 @@ class ColumnStore:
                 "autoinstall_known_extensions": "false",
                 "autoload_known_extensions": "false",
                 "preserve_insertion_order": "true",
+                # DuckDB keeps freed memory up to these sizes, whose defaults suit a limit of 1 GiB.
+                "allocator_flush_threshold": f"{min(memory_limit_bytes, 1 << 30) // 8} bytes",
+                "allocator_bulk_deallocation_flush_threshold": f"{min(memory_limit_bytes, 1 << 30) // 2} bytes",
                 "checkpoint_threshold": _NO_AUTO_CHECKPOINT,
                 # For ORDER BY ... LIMIT, DuckDB 2.0.1 skips row groups by statistics that include deleted rows.
                 "disabled_optimizers": "row_group_pruner",

@@ -262,10 +262,10 @@ def restore_table(snapshot: Snapshot, reserve: Snapshot, table: Table) -> None:
     The copy is a temporary table of DuckDB, which spills to disk and ends with the snapshot's transaction.
     """
     cursor, source, copy = snapshot.cursor, f"vol.main.{table.physical_name}", f"temp.main.aurora_old_{table.id}"
-    columns = ", ".join(map(quote, cursor.sql(f"FROM {source}").columns))
+    columns = ", ".join(map(quote, stored_names(table)))
     rows = reserve.cursor.sql(f"SELECT {columns} FROM {reserve.get_source(table)}").to_arrow_reader(_COPIED_BATCH_ROWS)
     try:
-        cursor.execute(f"CREATE OR REPLACE TEMP TABLE {copy} AS FROM {source} LIMIT 0")
+        cursor.execute(f"CREATE OR REPLACE TEMP TABLE {copy} AS SELECT {columns} FROM {source} LIMIT 0")
         cursor.from_arrow(rows).insert_into(copy)
     finally:
         rows.close()

@@ -14,10 +14,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 import duckdb
+import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, has_row_ids, quote
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, has_row_ids, key_column_name, quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
+from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
@@ -29,9 +31,11 @@ log = logging.getLogger(__name__)
 SLOW_SCAN_S = 0.005
 #: Each value takes about 3 ms, in which DuckDB scans this many rows.
 _ROWS_PER_VALUE = 100_000
-_MIN_VALUES = 4
+_MIN_VALUES, _MAX_VALUES = 4, 200
+#: While a scan may have to fetch blocks from the chunk store, the index is faster for many more values.
+_MAX_VALUES_IF_INCOMPLETE = 2000
 #: A checkpoint drops an index that is unused or old, so that the file doesn't keep deleted rows for long.
-_MAX_UNUSED_S, _MAX_AGE_S = 60.0, 1800.0
+_MAX_UNUSED_S, _MAX_AGE_S = 600.0, 3600.0
 #: It also does if the rows that the index lacks are more than 1/N of the table.
 _TAIL_DIVISOR = 10
 
@@ -47,6 +51,10 @@ class _Index:
     row_id_bits: int
     built_s: float
     used_s: float
+
+
+def _get_max_values(index: _Index) -> int:
+    return min(_MIN_VALUES + index.end_row_id // _ROWS_PER_VALUE, _MAX_VALUES)
 
 
 class SortedKeys:
@@ -113,8 +121,10 @@ class SortedKeys:
         condition = f"WHERE {quote(column)} IN ({', '.join('?' * len(params))})"
         index = self.indexes.get(key)
         if index is not None and (snapshot is None or snapshot.base_lsn >= index.lsn):
-            end = index.end_row_id
-            if source := self._find_candidates(index, column, params, end):
+            end, index.used_s = index.end_row_id, began_s
+            if len(params) <= _get_max_values(index) and (places := self._search(index, column, params, end)):
+                parts = [f"FROM vol.main.{table.physical_name} WHERE {place}" for place in places]
+                source = f"({' UNION ALL '.join(parts)})"
                 source = source if snapshot is None else snapshot.get_source(table, source)
                 rows = fetch_all(cursor.execute(f"{select} {source} {condition}", params))
                 if self.indexes.get(key) is index and index.end_row_id == end:  # no checkpoint has changed the ids
@@ -126,11 +136,19 @@ class SortedKeys:
             self.slow_scans[key] += 1
         return rows
 
-    def _find_candidates(self, index: _Index, column: str, values: Sequence[object], end: int) -> str | None:
-        """Return a relation that has at least the rows with `values`, or None if a scan should find them."""
-        if len(values) > _MIN_VALUES + end // _ROWS_PER_VALUE:
-            return None
-        index.used_s, bits, logical = time.monotonic(), index.row_id_bits, index.table.column(column)
+    def locate(self, delta: Delta) -> list[str]:
+        """Return conditions on row ids that cover the rows which a delta deletes, or none if a scan is cheaper."""
+        table, keys = delta.table, delta.keys.column(0)
+        column = key_column_name(table, table.key_columns[0])
+        # Python has no value for a zero date.
+        if (index := self.indexes.get((table.id, column))) is None or pa.types.is_temporal(keys.type):
+            return []
+        max_values = _get_max_values(index) if self._store.file.is_complete else _MAX_VALUES_IF_INCOMPLETE
+        return self._search(index, column, keys.to_pylist(), index.end_row_id) if len(keys) <= max_values else []
+
+    def _search(self, index: _Index, column: str, values: Sequence[object], end: int) -> list[str]:
+        """Return conditions on row ids that cover the rows with `values`, or none if the index is gone."""
+        bits, logical = index.row_id_bits, index.table.column(column)
         kind, mask = "VARCHAR" if logical is None else duckdb_type(logical.type), f"{(1 << bits) - 1}::UBIGINT"
         low = f"(hash(TRY_CAST($1 AS {kind})) >> {bits} << {bits})"
         sql = f"SELECT entry & {mask} FROM {index.name} WHERE entry BETWEEN {low} AND ({low} | {mask})"
@@ -139,10 +157,8 @@ class SortedKeys:
             search = parse_cached(cursor, sql)
             row_ids = {row_id for value in values for (row_id,) in cursor.execute(search, [value]).fetchall()}
         except duckdb.CatalogException:  # a checkpoint has just dropped the index
-            return None
+            return []
         finally:
             self._store.release(cursor)
         # With a list of ids, DuckDB would read whole row groups.
-        conditions = [f">= {end}", *(f"= {row_id}" for row_id in row_ids if row_id < end)]
-        parts = [f"FROM vol.main.{index.table.physical_name} WHERE rowid {condition}" for condition in conditions]
-        return f"({' UNION ALL '.join(parts)})"
+        return [f"rowid >= {end}", *(f"rowid = {row_id}" for row_id in row_ids if row_id < end)]

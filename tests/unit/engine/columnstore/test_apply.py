@@ -451,6 +451,17 @@ def test_small_tables_are_checkpointed_after_fewer_rows(tmp_path: Path) -> None:
     with_queue(tmp_path, work, checkpoint_rows=50)
 
 
+def test_many_small_commits_make_a_checkpoint_due(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def work(q: Queue) -> None:
+        q.queue.add(create_commit(1, ITEMS))
+        q.queue.add(upsert_commit(2, (1, "c1", 1)))
+        await q.queue.wait(2)
+        await until(lambda: q.queue.checkpointed_lsn == 2)
+
+    monkeypatch.setattr("aurora_mysql.engine.columnstore.apply_queue._CHECKPOINT_COMMITS", 2)
+    with_queue(tmp_path, work)
+
+
 def test_large_tables_are_checkpointed_after_more_rows(tmp_path: Path) -> None:
     async def work(q: Queue) -> None:
         q.queue.add(create_commit(1, ITEMS))

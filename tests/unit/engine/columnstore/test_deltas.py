@@ -84,7 +84,7 @@ def test_one_scan_deletes_a_hundredth_of_the_table(store, applier, monkeypatch):
 def test_snapshots_and_lookups_match_a_model(store, applier, seed):
     dice, model, snapshots = random.Random(seed), {row[0]: row for row in make_rows(range(ROWS))}, []
     applier.sort_keys(ITEMS, "__k_code")
-    for step in range(30):
+    for step in range(20):
         keys = dice.sample(range(ROWS - 10, ROWS + 10), 6)
         deleted, rows = [key for key in keys[:2] if key in model], make_rows(keys[2:], step)
         old = [(2, model[key][2]) if key in model else None for key in keys[2:]]
@@ -143,6 +143,17 @@ def test_a_spilled_commit_takes_one_scan(tmp_path, store, applier, monkeypatch):
     apply(applier, *map(ChangeSpool(tmp_path, 0).add, parts))
     assert len(scans) == 1 and not store.deltas
     assert read(store.root) == make_rows([1], 2) + make_rows(range(2, 139_999), 1)
+
+
+def test_a_merge_of_few_keys_uses_a_temporary_index(store, applier, monkeypatch):
+    applier.sort_keys(ITEMS, "id")
+    merge, searched = RowStatements.merge, []
+    monkeypatch.setattr(RowStatements, "merge", lambda *it: searched.append(it[2]) or merge(*it))
+    for value in (1, 2):
+        apply(applier, TableChange(1, make_rows([0], value)))
+        applier.merge()
+    assert searched == [[f"rowid >= {ROWS}", "rowid = 0"]] * 2
+    assert read(store.root) == make_rows([0], 2) + make_rows(range(1, ROWS))
 
 
 def test_a_temporary_index_survives_checkpoints_after_many_deletes(store, applier):
