@@ -272,6 +272,12 @@ class EngineState:
         """Return the session's timeout for metadata and table locks (lock_wait_timeout)."""
         return float(ctx.variables.get("lock_wait_timeout", self.options.metadata_wait_timeout_s))
 
+    async def wait_for_catalog(self) -> None:
+        """Wait until the catalog has the schema change that is being ingested, which DuckDB gets first."""
+        if self._schema_changes and (lsn := self._schema_changes[-1][1].lsn) > self.visible_lsn:
+            await self.apply_queue.wait(lsn, ())
+            await asyncio.sleep(0)  # the ingesting task has been woken, but may not have run
+
     def tables_changed_between(self, lsn: int, base_lsn: int) -> frozenset[int]:
         """Return the ids of the tables that changed between `lsn` and DuckDB's position `base_lsn`.
 

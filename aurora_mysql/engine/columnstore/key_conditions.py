@@ -143,7 +143,7 @@ def _list_tables(source: _Node) -> dict[str, _Node]:
     """Return the tables of a FROM clause by their aliases."""
     if source["type"] == "JOIN":
         return _list_tables(source["left"]) | _list_tables(source["right"])
-    return {source.get("alias", source["table_name"]): source} if source["type"] == "BASE_TABLE" else {}
+    return {source.get("alias") or source["table_name"]: source} if source["type"] == "BASE_TABLE" else {}
 
 
 def _list_restrictions(condition: _Node | None, tables: dict[str, _Node]) -> Iterator[_Restriction]:

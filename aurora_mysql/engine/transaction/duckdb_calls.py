@@ -13,7 +13,7 @@ import duckdb
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import StalePlanError, mysql_error
 
 _T = TypeVar("_T")
 
@@ -77,6 +77,10 @@ async def call_duckdb(
             snapshot.broken = True  # also by the interrupt that follows a cancellation
             if isinstance(error, duckdb.CatalogException | duckdb.BinderException) and _LATER.search(str(error)):
                 raise mysql_error(1412) from None
+        elif isinstance(error, duckdb.CatalogException) and not engine.is_writer:
+            await engine.wait_for_catalog()  # no metadata lock holds up a schema change on a reader
+            if not engine.catalog.tables_by_id.keys() >= set(tx.handle.list_tables()):
+                raise StalePlanError("a table was dropped or altered") from None
         if isinstance(error, duckdb.InterruptException):
             raise mysql_error(1317) from None
         if isinstance(error, duckdb.OutOfMemoryException):

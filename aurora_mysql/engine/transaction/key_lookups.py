@@ -46,10 +46,10 @@ _analyzed: dict[str, TableConditions] = {}
 
 
 class KeyLookup(NamedTuple):
-    """A query needs only the rows of `table` that have one of `values` in the physical `column` of `index`."""
+    """A query needs only the rows of `table` that have one of `values` in the physical `column` of `key`."""
 
     table: Table
-    index: Index
+    key: Index
     column: str
     values: Sequence[object]
     #: In a join, the lookup and the physical column from whose rows :func:`resolve_join` takes the values.
@@ -162,9 +162,9 @@ async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequen
     if stored is None or stored.keys.table is not table or not await tx.engine.row_store.load(stored):
         return None
     keys = [(value,) for value in lookup.values]
-    if lookup.index is table.key_index:
+    if lookup.key is table.key_index:
         return stored.scan(0, [(key, key) for key in keys], lsn, MAX_ROWS, sort_by_key=True)
-    columns = IndexColumns.of_unique(table, lookup.index)
+    columns = IndexColumns.of_unique(table, lookup.key)
     return None if columns is None else ValueLookup(columns, keys).find(stored, lsn)
 
 

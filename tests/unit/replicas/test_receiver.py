@@ -165,9 +165,9 @@ def test_a_cancelled_schema_change_is_not_applied_twice(tmp_path: Path) -> None:
         entered = asyncio.Event()
         wait = reader.engine.apply_queue.wait
 
-        async def noticed(lsn: int) -> None:
+        async def noticed(lsn: int, *tables: tuple[()]) -> None:
             entered.set()
-            await wait(lsn)
+            await wait(lsn, *tables)
 
         reader.engine.apply_queue.wait = noticed  # type: ignore[method-assign]
         reader.follow(writer)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.read_view import start_snapshot
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import MySQLError, StalePlanError
 from tests.support.engine_world import ITEMS, World, bootstrap, with_world
 
 OTHER = replace(ITEMS, id=2, name="other")
@@ -46,6 +47,24 @@ def test_view_opened_during_a_schema_change_reads_other_tables(tmp_path: Path, m
                 await run_query(tx, "SELECT id FROM t2", tables=[wider])
             assert caught.value.errno == 1412
             await tx.rollback()
+        finally:
+            await reader.close()
+
+    with_world(tmp_path, work)
+
+
+def test_query_that_a_schema_change_overtakes_is_planned_again(tmp_path: Path) -> None:
+    async def work(w: World) -> None:
+        reader = await Engine.open(tmp_path / "reader", instance_id="reader", options=w.options, bootstrap=bootstrap)
+        try:
+            await reader.ingest(w.commits, w.commits[-1].lsn)
+            await w.put(ITEMS, (1, "a", 1))
+            await w.drop(ITEMS)
+            ingesting = asyncio.create_task(reader.ingest(w.commits, w.commits[-1].lsn))
+            await asyncio.sleep(0)
+            with pytest.raises(StalePlanError, match="dropped or altered"):
+                await run_query(reader.begin(w.session(), autocommit=True), "SELECT id FROM t1", tables=[ITEMS])
+            await ingesting
         finally:
             await reader.close()
 

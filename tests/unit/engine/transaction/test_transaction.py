@@ -233,7 +233,7 @@ def test_point_read_discards_a_concurrently_deleted_row(
         if not is_loading:
             rows.suspend("test")
         reader = w.begin(isolation="READ-COMMITTED")
-        target = (rows.layout, "convert") if is_loading else (row_reads, "_fetch_key")
+        target = (rows.layout, "convert") if is_loading else (w.engine.sorted_keys, "fetch")
         plain, was_read, overtaken = getattr(*target), threading.Event(), threading.Event()
 
         def slow(*arguments: Any) -> Any:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from aurora_mysql.engine.columnstore import applier
+from aurora_mysql.engine.columnstore import batch_writer
 from aurora_mysql.engine.rows import changes, temporary_tables
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.target_rows import Target
@@ -101,7 +101,7 @@ def test_keys_of_a_large_result_are_built_and_locked_in_parts(tmp_path: Path, mo
 
 
 def test_rows_that_alter_table_computes_may_fill_several_changes(tmp_path: Path, monkeypatch) -> None:
-    for module in (changes, applier, temporary_tables):
+    for module in (changes, batch_writer, temporary_tables):
         monkeypatch.setattr(module, "CHANGE_ROWS", 4)
 
     async def work(session: SchemaSession) -> None:
