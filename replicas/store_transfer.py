@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, BinaryIO, TypeVar
 
-from aurora_mysql.core._native import StoreError
+from aurora_mysql.core._native import STORE_FORMAT_VERSION, StoreError
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import StorageError
 
@@ -51,7 +51,7 @@ class _Channel:
 
     def __init__(self, connection: socket.socket) -> None:
         self._socket, self._thread = connection, ThreadPoolExecutor(1, "row-store-copy")
-        connection.settimeout(_OFFER_TIMEOUT_S)
+        connection.setblocking(True)
 
     async def _run(self, work: Callable[[], _Result], timeout_s: float | None = None) -> _Result:
         step = asyncio.get_running_loop().run_in_executor(self._thread, work)
@@ -147,6 +147,8 @@ class StoreSender:
             log.info("%s has not copied the row store: %s", header.get("reader"), describe_failure(error))
 
     async def _find_refusal(self, header: Mapping[str, Any]) -> str:
+        if header.get("format") != STORE_FORMAT_VERSION:
+            return f"its file has format {STORE_FORMAT_VERSION}"
         await self._row_store.wait_until_caught_up()
         if not self._row_store.file.is_durable:
             return "it keeps its row store in memory"
@@ -176,7 +178,7 @@ async def copy_store(row_store: RowStore, peer: Peer, token: str, own_id: str) -
     try:
         await asyncio.to_thread(row_store.file.check_room, 0, 0)
         await channel.connect(peer.port)
-        await channel.send({**route, "reader": own_id})
+        await channel.send({**route, "reader": own_id, "format": STORE_FORMAT_VERSION})
         size_bytes = await channel.receive(_OFFER_TIMEOUT_S)
         log.info("copying the row store of %s, %d MiB", peer.id, size_bytes >> 20)
         with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:

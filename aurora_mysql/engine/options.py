@@ -5,6 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.util.system_memory import memory_bytes
+
+#: By default, uncommitted rows may take this part of the memory. The others go to disk.
+_DEFAULT_UNCOMMITTED_BYTES = memory_bytes() // 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,12 +63,16 @@ class EngineOptions:
     commit_timeout_s: float = 10.0
     root_key: RootKey | None = None
 
+    @property
+    def uncommitted_limit_bytes(self) -> int:
+        return self.uncommitted_rows_bytes or _DEFAULT_UNCOMMITTED_BYTES
+
     def list_memory_shares(self) -> dict[str, int]:
         """Return the memory limits by the names of their settings."""
         return {
             "row_store_bytes": self.row_store_bytes,
             "memory_limit_bytes": self.memory_limit_bytes,
-            "uncommitted_rows_bytes": self.uncommitted_rows_bytes,
+            "uncommitted_rows_bytes": self.uncommitted_limit_bytes,
             "plan_cache_bytes": self.plan_cache_bytes,
         }
 

@@ -41,15 +41,12 @@ from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
-from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import ThreadPool
 
 #: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
 _MAX_THREADS = 256
 #: The core's threads share one latch, so more of them would mostly wait for each other.
 _MAX_CORE_THREADS = 8
-#: By default, uncommitted rows may take 1/N of the memory. The others go to disk.
-_UNCOMMITTED_MEMORY_DIVISOR = 64
 
 log = logging.getLogger(__name__)
 
@@ -100,9 +97,7 @@ class EngineState:
         # One CPU is left for the event loop, which every commit needs.
         threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
         self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
-        self.native.core.limit_uncommitted_rows(
-            options.uncommitted_rows_bytes or memory_bytes() // _UNCOMMITTED_MEMORY_DIVISOR
-        )
+        self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
         self.change_logs = ChangeLogs(directory)

@@ -126,7 +126,6 @@ class Saver:
         self._lock = asyncio.Lock()
         self._spares_disk = True
         self._hold: _Hold | None = None
-        self._released = asyncio.Event()
 
     async def save(self, timeout_s: float, *, force: bool = False) -> None:
         """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`.
@@ -163,15 +162,10 @@ class Saver:
         """True while a peer is copying the file, which therefore isn't saved and frees no saved page."""
         return self._hold is not None
 
-    async def wait_until_released(self) -> None:
-        while self.is_held:
-            await self._released.wait()
-
     def revoke(self, reason: str) -> None:
         """End all leases, so that the file can be saved again."""
         if self._hold is not None:
             self._hold.end_reason, self._hold = reason, None
-            self._released.set()
 
     @asynccontextmanager
     async def hold(self) -> AsyncIterator[Lease]:
@@ -183,7 +177,6 @@ class Saver:
             self._file.store.hurry()
         async with self._lock:
             hold = self._hold = self._hold or await self._begin_hold()
-            self._released.clear()
         hold.leases += 1
         try:
             with self._file.path.open("rb") as file:

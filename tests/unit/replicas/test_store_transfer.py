@@ -77,7 +77,7 @@ class Pair:
             expected, found = (list(one.scan(index, [((), ())], NEWEST, 10**6)) for one in (theirs, ours))
             assert found == expected and len(found) >= ROWS
         assert not self.reader.row_store.file.incoming_path.exists()
-        await self.writer.engine.row_store.saver.wait_until_released()
+        await until(lambda: not self.writer.engine.row_store.saver.is_held)
 
 
 def with_pair(tmp_path, work, root_key=None, **reader_options):
@@ -182,6 +182,30 @@ def test_the_copy_begins_before_the_reader_has_replayed_the_redo(tmp_path):
         assert pair.loads == [] and not pair.reader.row_store.table(table.id).copy.last_layout.more_indexes
 
     with_pair(tmp_path, work)
+
+
+@pytest.mark.parametrize("reason", ["its file has format", "it has closed the connection", "it has stopped responding"])
+def test_a_peer_of_another_release_or_a_silent_one_leads_to_a_build(reason, tmp_path, monkeypatch, caplog):
+    accept, silent = StoreSender.accept, []
+
+    def answer(sender, transport, header):
+        if "format" in reason:
+            accept(sender, transport, {**header, "format": 0})
+        elif "closed" in reason:
+            transport.abort()
+        else:
+            silent.append(transport.get_extra_info("socket").dup())
+            transport.abort()
+
+    async def work(pair):
+        await pair.assert_filled()
+        assert pair.loads == ["t"] and f"can't be copied: {reason}" in caplog.text
+
+    monkeypatch.setattr(StoreSender, "accept", answer)
+    monkeypatch.setattr(store_transfer, "_OFFER_TIMEOUT_S", 0.05 if "stopped" in reason else 60)
+    with_pair(tmp_path, work)
+    for connection in silent:
+        connection.close()
 
 
 def test_a_file_that_does_not_fit_is_not_copied(tmp_path, caplog):

@@ -20,7 +20,7 @@ def load(tmp_path, text):
 def test_the_total_sizes_the_caches(tmp_path):
     config = load(tmp_path, "memory_bytes = '512MiB'")
     sizes = config.row_store_bytes, config.memory_limit_bytes, config.plan_cache_bytes
-    assert sizes == (224 * MIB, 192 * MIB, 16 * MIB)
+    assert sizes == (224 * MIB, 192 * MIB, 16 * MIB) and config.uncommitted_rows_bytes == 64 * MIB
     assert apply_resources(config, None, "a")[1].memory_bytes == 512 * MIB
 
 
