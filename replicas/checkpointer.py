@@ -8,6 +8,7 @@ import logging
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import ExitStack, asynccontextmanager, suppress
+from functools import partial
 from typing import TypeVar
 
 from aurora_mysql.engine.engine import Engine
@@ -15,7 +16,9 @@ from aurora_mysql.errors import CheckpointBlockedError, DamagedFileError, Storag
 from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.checkpoints.retention import is_mostly_new, is_proof_due, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.checkpoints.sweep import Sweeper
 from aurora_mysql.util.threads import ThreadPool, create_on_thread
+from replicas.continuation import continue_checkpoint, remove_continuation_files
 from replicas.proof import verify_checkpoint
 
 log = logging.getLogger(__name__)
@@ -30,6 +33,8 @@ SMALL_FILE_BYTES = 64 << 20
 _PROOF_CPU_SHARE, _SHORT_PROOF_S = 0.1, 5.0
 #: After this many blocked or damaged checkpoints in a row, another instance should try.
 _MAX_FAILURES = 3
+#: A request waits this long for a takeover, and then has the last checkpoint continued.
+_TAKEOVER_WAIT_S = 120.0
 
 
 class Checkpointer:
@@ -37,6 +42,9 @@ class Checkpointer:
 
     The changed blocks of each are checked before it is published. A proof reads all tables: at once if that costs
     little more, and otherwise in the background. The store keeps the newest proved checkpoint and all later redo.
+
+    Each instance lays out its blocks in its own way, so a *takeover* from another instance stores and proves the whole
+    file. It runs in the background, and until it ends, a subprocess applies the redo to the last checkpoint instead.
     """
 
     def __init__(self, engine: Engine, store: CheckpointStore) -> None:
@@ -45,16 +53,21 @@ class Checkpointer:
         self._next_proof_s, self._failures, self._is_suspect = 0.0, 0, False
         #: The proof that is running in the background, or the last one.
         self.proof: asyncio.Task[None] | None = None
+        #: The takeover whose result no request has seen yet.
+        self.takeover: asyncio.Task[None] | None = None
+        self._continuation: asyncio.Task[None] | None = None
+        self._continued_lsn, self._may_continue, self._sweeper = 0, False, Sweeper(store)
+        remove_continuation_files(engine)
 
     @property
     def rank(self) -> int:
         """The instance with the highest rank has the least to store. 0 asks for another, and 1 is that of a small file.
 
-        Each instance lays out its blocks in its own way, so only one with a recent checkpoint's layout is cheap.
+        Only a file with a recent checkpoint's layout is cheap. An instance that is taking over keeps the task.
         """
         if self._failures >= _MAX_FAILURES:
             return 0
-        return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + self._file.base_lsn
+        return 1 if self._file.size() <= SMALL_FILE_BYTES else 2 + max(self._file.base_lsn, self._continued_lsn)
 
     async def take(self, *, needs_proof: bool = False) -> int:
         """Publish a checkpoint at the visible LSN, unless a complete one exists already.
@@ -68,15 +81,57 @@ class Checkpointer:
             StorageError: if the file can't be stored or verified. Earlier checkpoints are unaffected.
         """
         async with self._lock:
+            if self.takeover is not None and self.takeover.done():
+                await self._finish_takeover()
             if await asyncio.to_thread(self._find_newest_complete_lsn) < self._engine.visible_lsn:
-                await self._publish_or_clean_up(needs_proof)
-            if self._may_prove():
+                if self.takeover is None and not await asyncio.to_thread(self._needs_takeover):
+                    await self._publish_or_clean_up(needs_proof)
+                else:
+                    await self._take_over_or_continue(needs_proof)
+            self._sweeper.start_if_due()
+            if self.takeover is None and self._may_prove():
                 self.proof = asyncio.create_task(self._prove_if_due(needs_proof), name="checkpoint-proof")
             return await asyncio.to_thread(self._store.oldest_lsn)
 
     def stop(self) -> None:
-        if self.proof is not None:
-            self.proof.cancel()
+        self._sweeper.stop()
+        for task in filter(None, (self.proof, self.takeover, self._continuation)):
+            task.cancel()
+
+    def _needs_takeover(self) -> bool:
+        base = self._store.find_base(self._file.base_lsn)
+        return base is not None and base.size_bytes > SMALL_FILE_BYTES and base.lsn != self._file.base_lsn
+
+    async def _take_over_or_continue(self, needs_proof: bool) -> None:
+        if self.takeover is None:
+            self._may_continue, self._continuation = True, None
+            self.takeover = asyncio.create_task(self._publish_or_clean_up(needs_proof), name="checkpoint-takeover")
+            await asyncio.wait([self.takeover], timeout=_TAKEOVER_WAIT_S)
+        if self._may_continue and not self.takeover.done():
+            lsn = self._engine.visible_lsn
+            task = self._continuation = asyncio.create_task(continue_checkpoint(self._engine, self._store, lsn))
+            await asyncio.wait([task])
+            if not task.cancelled():
+                if (error := task.exception()) is None:
+                    self._continued_lsn = lsn
+                    log.info("continued the last checkpoint to LSN %d while this instance's file is stored", lsn)
+                    return
+                log.warning("the last checkpoint can't be continued, so this instance's file is awaited: %s", error)
+        await self._finish_takeover()
+
+    async def _finish_takeover(self) -> None:
+        assert self.takeover is not None
+        try:
+            await self.takeover
+        finally:
+            self.takeover = self._continuation = None
+
+    async def _stop_continuing(self) -> None:
+        """End the subprocess, which could otherwise replace this instance's manifest with one for the same LSN."""
+        self._may_continue = False
+        if self._continuation is not None:
+            self._continuation.cancel()
+            await asyncio.wait([self._continuation])
 
     def _find_newest_complete_lsn(self) -> int:
         """Return -1 if there is no checkpoint. Raises StorageError if nothing may be published."""
@@ -95,6 +150,7 @@ class Checkpointer:
             raise
         except (OSError, StorageError) as error:
             self._failures += isinstance(error, DamagedFileError)
+            await asyncio.to_thread(self._store.loss_marker.set)  # a lost chunk may be the cause
             # The new chunks may have filled the disk. A bucket keeps them, so that a throttled upload can continue.
             if not self._store.location.is_bucket:
                 with suppress(StorageError):  # the first error says more, and the next checkpoint collects too
@@ -108,17 +164,21 @@ class Checkpointer:
     async def _publish(self, needs_proof: bool) -> None:
         store, began_s = self._store, time.monotonic()
         frozen, lsn, time_us = await self._engine.freeze_file()
-        async with self._pinning(lambda pins: upload_checkpoint(self._file, frozen, store, pins)) as names:
+        upload = partial(upload_checkpoint, self._file, frozen, store, in_batches=self.takeover is not None)
+        async with self._pinning(upload) as names:
             now_us, root_id = time.time_ns() // 1000, store.chunks.codec.root_id
             new = Checkpoint(lsn, frozen.size_bytes, now_us, store.cluster_id, names, time_us, root=root_id)
-            base = await asyncio.to_thread(store.find_newest, lambda one: one.is_verified)
-            changed = list(range(len(names))) if base is None else list_changed_chunks(new, base)
-            if base is None or self._should_prove_now(new, base, needs_proof):
-                await self._prove(new)
-                new = dataclasses.replace(new, proved=True)
-            else:
+            base = await asyncio.to_thread(store.find_base, self._file.base_lsn)
+            changed = range(len(names)) if base is None else await asyncio.to_thread(list_changed_chunks, new, base)
+            is_proved = base is None or await asyncio.to_thread(self._should_prove_now, new, base, needs_proof)
+            if not is_proved:
                 await verify_checkpoint(store, new, self._engine.directory, changed)
-                new = dataclasses.replace(new, checked=True)
+            # After later checkpoints, this one is retained as the base of the next only if it is the newest proved one.
+            if is_proved := is_proved or self._continuation is not None:
+                await self._prove(new)
+            await self._stop_continuing()
+            now_us = time.time_ns() // 1000
+            new = dataclasses.replace(new, created_us=now_us, proved=is_proved, checked=not is_proved)
             await asyncio.to_thread(store.publish, new)
         await asyncio.to_thread(self._file.record_checkpoint, lsn)
         text = "checkpoint at LSN %d, %d bytes, %d new chunks, %s, took %.1f s"
@@ -156,6 +216,7 @@ class Checkpointer:
                 log.info("the checkpoint at LSN %d is proved", newest.lsn)
         except (OSError, StorageError) as error:
             log.warning("the proof of a checkpoint is repeated after the next one: %s", error)
+            await asyncio.to_thread(store.loss_marker.set)
 
     def _pin_if_due(self, pins: ExitStack, is_needed: bool) -> Checkpoint | None:
         store = self._store

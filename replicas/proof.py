@@ -1,7 +1,8 @@
 """Verifies a checkpoint in a subprocess, because DuckDB may crash on a damaged file.
 
 A proof reads all tables, and DuckDB tests the checksum of each block that it reads. A check loads the catalog and the
-layout of all tables, and tests the checksums of their blocks in the changed chunks.
+layout of all tables, and tests the checksums of their blocks in the changed chunks. The layout grows with the file, so
+the check of a file with index chunks loads it only to find out whether a block with a wrong checksum is in use.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, list_pages, locate_
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES
+from aurora_mysql.storage.chunks.index import get_index
 from aurora_mysql.storage.chunks.manifest import decode_manifest, encode_manifest
 from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.util import subprocesses
@@ -130,16 +132,22 @@ def has_valid_checksum(block: bytes) -> bool:
 def _verify_stored(
     options: argparse.Namespace, root: RootKey | None, manifest: bytes, changed: Iterable[int] | None
 ) -> None:
-    checkpoint = decode_manifest(manifest, "the new manifest")
+    cluster_id = decode_manifest(manifest, "the new manifest").cluster_id
     get_locator(options.volume.parent).set_heartbeat_timeout(_MACHINE_TIMEOUT_S)
-    store = CheckpointStore(options.volume, checkpoint.cluster_id, backend=options.medium, root=root)
+    store = CheckpointStore(options.volume, cluster_id, backend=options.medium, root=root)
+    checkpoint = decode_manifest(manifest, "the new manifest", store.chunks.read_index)
     file = StoredFile(ChunkFetcher(store), checkpoint.chunks, checkpoint.size_bytes)
     pages = {page for index in changed or () for page in list_pages(index * CHUNK_BYTES, (index + 1) * CHUNK_BYTES)}
+    if is_large := bool(get_index(checkpoint.chunks)):
+        existing = (page for page in sorted(pages) if page and locate_page(page) < file.size())
+        pages = {page for page in existing if not has_valid_checksum(file.read(BLOCK_BYTES, locate_page(page)))}
     with open_read_only(options.file, root, file) as connection:
 
         def needs_scan(table: str) -> bool:
             if changed is None:
                 return True
+            if is_large and not pages:
+                return False
             # If a checksum differs, DuckDB has the last word: a later version may compute them in another way.
             blocks = (file.read(BLOCK_BYTES, locate_page(n)) for n in sorted(_list_pages(connection, table) & pages))
             return not all(map(has_valid_checksum, blocks))

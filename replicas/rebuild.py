@@ -32,7 +32,7 @@ class RebuildCheck:
         self.verify_redo(0 if checkpoint is None else checkpoint.lsn)
         if checkpoint is not None:
             self.store.check_key(checkpoint)
-            verify_chunks(self.store, checkpoint.all_chunks)
+            verify_chunks(self.store, (*checkpoint.chunks, *checkpoint.redo))
 
     def verify_redo(self, after_lsn: int) -> None:
         next_lsn = after_lsn + 1

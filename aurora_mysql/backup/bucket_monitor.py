@@ -2,6 +2,7 @@
 
 Requests cost money, so a check lists names and downloads nothing that the zones' record of the bucket has. A check of
 an idle cluster makes four requests. The chunks are listed only for an hour after a change, and all redo once a day.
+The chunks of a large database are listed less often the more there are, and at least once a day.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ from aurora_mysql.storage.checkpoints.bucket_record import BucketSummary
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
 from aurora_mysql.storage.checkpoints.origin import SNAPSHOT_PREFIX
 from aurora_mysql.storage.checkpoints.redo_archive import RedoRange
-from aurora_mysql.storage.checkpoints.retention import RestorePoint, needs_empty_database
+from aurora_mysql.storage.checkpoints.references import ChunkListing
+from aurora_mysql.storage.checkpoints.retention import RestorePoint, compute_listing_interval_s, needs_empty_database
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import write_quorum
 from aurora_mysql.storage.volume.reader import VolumeReader
@@ -94,6 +96,7 @@ class BucketMonitor:
         self._recent_lsn, self._gaps = 1, list[Gap]()
         self._chunks, self._reuploaded = _ChunkFindings(), frozenset[str]()
         self._contents: object = None
+        self._chunks_due_s = -math.inf
         self._stopped = threading.Event()
 
     def start(self) -> None:
@@ -188,7 +191,10 @@ class BucketMonitor:
                 self._contents, self._active_until_s = contents, began_s + RECENT_S + self._interval_s
             if is_full or began_s < self._active_until_s:
                 self._check_settings()
-                self._chunks = self._find_missing_chunks(known)
+                if is_full or began_s >= self._chunks_due_s or self._chunks.missing:
+                    self._chunks = self._find_missing_chunks(known)
+                    states = (state for manifests in known.values() for state in filter(None, manifests.values()))
+                    self._chunks_due_s = began_s + compute_listing_interval_s(states)
         summary = self._build_summary(known[CHECKPOINTS], is_full)
         bases = self._list_bases(known[CHECKPOINTS], summary)
         if is_full and self._refill(gaps, min(bases).lsn + 1 if bases else 1):
@@ -258,12 +264,12 @@ class BucketMonitor:
                     store.record.remove(kind, name)
 
     def _find_missing_chunks(self, known: Mapping[str, _Manifests]) -> _ChunkFindings:
-        stored = self._store.chunks.list_stored()
+        listing = ChunkListing(self._store.chunks)
         lacking = {
             (kind, name, state.lsn): names
             for kind, manifests in known.items()
             for name, state in manifests.items()
-            if state is not None and (names := set(state.all_chunks) - stored)
+            if state is not None and (names := listing.find_missing(state))
         }
         return _ChunkFindings(
             frozenset(name for names in lacking.values() for name in names),

@@ -67,7 +67,8 @@ def open_export(directory: Path) -> tuple[Checkpoint, ChunkStore]:
         data = (directory / MANIFEST_FILE).read_bytes()
     except OSError:
         raise StorageError(f"{directory} holds no exported snapshot (no {MANIFEST_FILE})") from None
-    return decode_manifest(data, str(directory / MANIFEST_FILE)), ChunkStore([LocalBlobStore(directory)])
+    chunks = ChunkStore([LocalBlobStore(directory)])
+    return decode_manifest(data, str(directory / MANIFEST_FILE), chunks.read_index), chunks
 
 
 def import_snapshot(

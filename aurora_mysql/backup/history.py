@@ -26,6 +26,7 @@ from aurora_mysql.redo.archive import archive, unarchive
 from aurora_mysql.redo.header import peek_commit_time
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
+from aurora_mysql.storage.checkpoints.references import ChunkListing
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from aurora_mysql.storage.chunks.store import CHUNK_BYTES
 from aurora_mysql.storage.quorum.layout import Record, default_layout
@@ -255,9 +256,9 @@ def _choose_base(
     A checkpoint for which a bucket lacks a chunk gives way to an older one.
     """
     suitable = [one for one in checkpoints if one.lsn <= vdl and (until_us is None or one.time_us <= until_us)]
-    stored = store.chunks.list_stored() if suitable and store.location.is_bucket else None
+    listing = ChunkListing(store.chunks) if suitable and store.location.is_bucket else None
     for checkpoint in suitable:
-        if stored is None or stored.issuperset(checkpoint.all_chunks):
+        if listing is None or not listing.find_missing(checkpoint):
             return checkpoint
     earliest_us, earliest_lsn = find_earliest(checkpoints)
     if suitable and earliest_lsn:

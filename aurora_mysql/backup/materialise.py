@@ -61,15 +61,20 @@ def materialise(
     )
     try:
         # The file is new, so only the row can be at fault if one is rejected.
-        applier = Applier(column_store, failed_before=range(sys.maxsize), large_rows=LARGE_TABLE_ROWS)
-        counters = AutoIncrement(column_store.meta("counters"))
-        for batch in _batches(_commits(state, store_file.parent)):
-            for commit in batch:
-                counters.record_commit(commit)
-            applier.apply(batch, counters.encode_if_changed())
-        applier.checkpoint()
+        replay(state, column_store, failed_before=range(sys.maxsize))
     finally:
         column_store.close()
+
+
+def replay(state: RestorePoint, column_store: ColumnStore, *, failed_before: range) -> None:
+    """Apply the redo of `state` to the file of its checkpoint. See `CrashedTables` for `failed_before`."""
+    applier = Applier(column_store, failed_before, large_rows=LARGE_TABLE_ROWS)
+    counters = AutoIncrement(column_store.meta("counters"))
+    for batch in _batches(_commits(state, column_store.path.parent)):
+        for commit in batch:
+            counters.record_commit(commit)
+        applier.apply(batch, counters.encode_if_changed())
+    applier.checkpoint()
 
 
 def _commits(state: RestorePoint, directory: Path) -> Iterator[Commit]:

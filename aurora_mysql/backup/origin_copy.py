@@ -48,7 +48,7 @@ class OriginCopier:
             return
         # Later manifests and pins refer only to these chunks and to new ones.
         with store.lock("alone"):
-            names = sorted(store.list_referenced() - store.chunks.list_stored())
+            names = sorted(store.collector.list_referenced(store.read_retained()) - store.chunks.list_stored())
         for start in range(0, len(names), _BATCH_CHUNKS):
             if self._stopped.is_set():
                 return

@@ -6,6 +6,7 @@ import time
 
 from aurora_mysql.backup.coverage import Base, describe_damage, describe_missing_chunks, find_gaps, find_losses
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS
+from aurora_mysql.storage.checkpoints.references import ChunkListing
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 
 #: A running writer may publish a checkpoint this much earlier than it uploads the redo before it.
@@ -15,7 +16,7 @@ _UPLOAD_DELAY_US = 60_000_000
 def list_damage(store: CheckpointStore, *, has_archive: bool) -> list[str]:
     """Return the times and snapshots that the bucket can't restore, judging by its listings. Raises StorageError."""
     states = {kind: store.manifests.read_all(kind, None) for kind in (CHECKPOINTS, SNAPSHOTS)}
-    stored, spans = store.chunks.list_stored(), list(store.archive.list_ranges(intact=True))
+    listing, spans = ChunkListing(store.chunks), list(store.archive.list_ranges(intact=True))
     # A running cluster deletes a manifest before its chunks and its redo, so the manifests are listed again.
     retained = store.manifests.list_all(CHECKPOINTS)
     checkpoints = [checkpoint for name, checkpoint in states[CHECKPOINTS].items() if name in retained]
@@ -24,9 +25,9 @@ def list_damage(store: CheckpointStore, *, has_archive: bool) -> list[str]:
         if (snapshot := states[SNAPSHOTS].get(name)) is None:
             if store.manifests.read(SNAPSHOTS, name) is None:
                 damaged[name] = "its manifest is damaged"
-        elif missing := set(snapshot.all_chunks) - stored:
+        elif missing := listing.find_missing(snapshot):
             damaged[name] = describe_missing_chunks(len(missing))
-    bases = [Base(one.lsn, one.time_us, stored.issuperset(one.all_chunks)) for one in checkpoints]
+    bases = [Base(one.lsn, one.time_us, not listing.find_missing(one)) for one in checkpoints]
     bases += [Base(0, span.time_us) for span in spans[:1] if span.first_lsn == 1]
     settled_us = time.time_ns() // 1000 - _UPLOAD_DELAY_US
     ends = [*(span.last_lsn for span in spans[-1:]), *(one.lsn for one in checkpoints if one.created_us < settled_us)]

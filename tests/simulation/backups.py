@@ -133,6 +133,7 @@ class Cluster:
             backend=BACKEND,
             retention=Retention(self.window_s),
             is_foreign=partial(is_foreign_checkpoint, self.reader),
+            is_upgraded=lambda: True,
         )
         self.backup = ContinuousBackup(self.store, self.reader, lambda: volume.vdl, OPTIONS, clock=self.clock.monotonic)
         self._open_file()

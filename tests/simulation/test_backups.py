@@ -5,12 +5,15 @@ from __future__ import annotations
 import pytest
 
 from aurora_mysql.backup.bucket_monitor import BucketMonitor
+from aurora_mysql.storage.chunks import index
 from aurora_mysql.storage.chunks import store as chunk_store
 from tests.simulation.backups import run_backup_seed
 
 
 @pytest.mark.parametrize("seed", range(8))
-def test_every_moment_and_snapshot_is_restored_or_named_as_lost(tmp_path, seed):
+def test_every_moment_and_snapshot_is_restored_or_named_as_lost(tmp_path, monkeypatch, seed):
+    if seed >= 4:
+        monkeypatch.setattr(index, "PART_CHUNKS", 2)
     assert run_backup_seed(seed, tmp_path)["restored"]
 
 
@@ -19,7 +22,7 @@ def delete_unread_chunks(patch):
 
     def read_or_delete(store, name, failed):
         if (packed := read(store, name, failed)) is None:
-            store.objects.pop(chunk_store._object_key(name), None)
+            store.objects.pop(chunk_store.to_object_key(name), None)
         return packed
 
     patch(chunk_store, "_read", read_or_delete)

@@ -19,6 +19,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.managed_overrides import BACKUP, RESOURCES, apply_backup_windows, apply_resources
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
+from aurora_mysql.cluster.state.running_formats import is_upgraded
 from aurora_mysql.encryption.redo_cipher import redo_cipher
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore.file_errors import is_resource_shortage
@@ -109,6 +110,7 @@ class InstanceContext:
             backend=self.state.medium,
             root=root,
             is_foreign=partial(is_foreign_checkpoint, self.volume_reader),
+            is_upgraded=partial(is_upgraded, directory),
         )
         self.managed.watch(BACKUP, self._set_backup_windows)
         self._status = "starting"

@@ -35,6 +35,7 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, VolumeFormatError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.location import read_moved_backend
+from aurora_mysql.storage.chunks import manifest
 from aurora_mysql.storage.quorum.layout import default_layout
 from aurora_mysql.storage.volume.location_hints import LocationHintFiles
 from aurora_mysql.util import path_checks
@@ -272,6 +273,7 @@ class DataDir:
         """Publish the pid and control port of this process, or of `pid`, in run/NAME.json."""
         pid = pid or os.getpid()
         document = {"pid": pid, "start_time": process_start_time(pid), "control_port": control_port, **extra}
+        document["manifest_format"] = manifest.FORMAT_VERSION  # for running_formats.py
         write_atomically(self.run / f"{name}.json", json.dumps(document))
 
     def find_process(self, name: str) -> dict[str, Any] | None:

@@ -30,6 +30,7 @@ from aurora_mysql.storage.cache.geometry import (
     locate_page,
 )
 from aurora_mysql.storage.cache.local_pages import LocalPages
+from aurora_mysql.storage.chunks.index import refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.util import path_checks
 from aurora_mysql.util.durable_files import write_durably
@@ -74,7 +75,8 @@ class BlockFile:
         self._pages = LocalPages(path, root, self._max_pages)
         try:
             self._aside_path.unlink(missing_ok=True)
-            self._map = ChunkMap.load(self._map_path, self._identify(), self._pages.file.size())
+            read_index = refuse_read if fetcher is None else fetcher.store.chunks.read_index
+            self._map = ChunkMap.load(self._map_path, self._identify(), self._pages.file.size(), read_index)
         except BaseException:
             self._pages.file.close()
             raise
@@ -93,7 +95,8 @@ class BlockFile:
         write_durably(self._marker, b"")
         self._pages.file.reserve(checkpoint.size_bytes)
         self._pages.resize(checkpoint.size_bytes, is_present=False)
-        self._map = ChunkMap(list(checkpoint.chunks), checkpoint.size_bytes, checkpoint.lsn)
+        self._load_names(checkpoint.chunks)
+        self._map = ChunkMap(checkpoint.chunks, checkpoint.size_bytes, checkpoint.lsn)
         # These two are never evicted, because they can be written in part.
         self._load([0, len(self._pages.present) - 1], must_keep=True)
 
@@ -101,6 +104,10 @@ class BlockFile:
 
     def size(self) -> int:
         return self._map.size_bytes
+
+    @property
+    def chunk_count(self) -> int:
+        return self._map.count
 
     @property
     def disk_bytes(self) -> int:
@@ -176,7 +183,7 @@ class BlockFile:
                     for page in pages:
                         self._frozen.preserve(page)
                 changed = list_chunks(at, end)
-                self._mark_dirty(range(changed.start, min(changed.stop, len(self._map.names))))
+                self._mark_dirty(range(changed.start, min(changed.stop, self._map.count)))
                 self._pages.write(data, at)
                 if end > self.size():
                     self._mark_dirty(self._map.resize(end))
@@ -252,15 +259,16 @@ class BlockFile:
             )
             return self._frozen
 
-    def record_upload(self, frozen: FrozenFile, stored: Mapping[int, str], pin: ExitStack | None) -> None:
-        """Record the new names of the frozen state's chunks. A pinned file needs a `pin` of all, and takes it over."""
+    def record_upload(self, frozen: FrozenFile, names: Sequence[str] | None, pin: ExitStack | None) -> None:
+        """Record that the frozen state is stored as `names`, if any. A pinned file takes over the `pin` of them all."""
+        if pin is not None and names is not None:
+            self._load_names(names)
         if pin is not None and self._pin is None:
             write_durably(self._marker, b"")
         with self._lock:
             self._check_open()
-            for index, name in stored.items():
-                self._map.names[index] = name
-            self._map.dirty -= stored.keys() - frozen.rewritten
+            if names is not None:
+                self._map.names, self._map.dirty = names, set(frozen.rewritten)
             self._pages.forget_checksums(self._is_stored)
             old_pin, self._pin, self._is_overflowing = self._pin, pin and pin.pop_all(), False
             self._save_map()
@@ -339,10 +347,15 @@ class BlockFile:
                 time.sleep(_RETRY_S)
             except StorageError as error:
                 # An upload may have replaced the chunk meanwhile, and the pin no longer retains the old one.
-                if all(self._map.names[index : index + 1] == [name] for index, name in names.items()):
+                if all(self._map.names[index : index + 1] == (name,) for index, name in names.items()):
                     self.on_failure(error)
                     raise
         return {page: data for page, data in contents.items() if not self._keep(page, data, must_keep)}
+
+    def _load_names(self, names: Sequence[str]) -> None:
+        """Read the names of a file that may lack pages, because it looks them up under its lock."""
+        if self.fetcher is not None:
+            self.fetcher.store.chunks.load_index(names)
 
     def _fetch(self, names: Mapping[int, str]) -> dict[int, bytes]:
         assert self.fetcher is not None, "only a file with a fetcher can lack pages"

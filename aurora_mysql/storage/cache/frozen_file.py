@@ -40,11 +40,13 @@ class FrozenFile:
         root: RootKey | None,
     ) -> None:
         self._pages, self._lock, self._fetch, self._aside_path, self._root = pages, lock, fetch, aside_path, root
-        self.size_bytes, self.names, self.dirty = chunk_map.size_bytes, list(chunk_map.names), set(chunk_map.dirty)
+        self.size_bytes, self.names, self.dirty = chunk_map.size_bytes, chunk_map.names, set(chunk_map.dirty)
+        self.chunk_count = chunk_map.count
         self.rewritten: set[int] = set()
         self.last_read_s = 0.0
         self._present = bytes(pages.present)
-        self._unread = set(range(len(self.names)))
+        #: None until :meth:`select`, because any chunk may be read.
+        self._unread: set[int] | None = None
         self._aside: DatabaseFile | None = None
         self.aside_pages: set[int] = set()
         self._error: Exception | None = None
@@ -53,7 +55,7 @@ class FrozenFile:
         """Return True if the file's current version of `page` has yet to be read."""
         if page >= len(self._present) or not self._present[page] or page in self.aside_pages:
             return False
-        return not self._unread.isdisjoint(list_chunks_of_page(page, self.size_bytes))
+        return self._unread is None or not self._unread.isdisjoint(list_chunks_of_page(page, self.size_bytes))
 
     def preserve(self, page: int) -> None:
         """Copy `page` aside if it is needed. A failure ends this state, and is not the writer's concern."""
@@ -71,10 +73,10 @@ class FrozenFile:
     def select(self, indexes: list[int]) -> None:
         """Declare that no other chunks will be read."""
         with self._lock:
-            self._unread.intersection_update(indexes)
+            self._unread = set(indexes) if self._unread is None else self._unread.intersection(indexes)
 
     def read_chunk(self, index: int) -> bytes:
-        """Return a chunk, which can be read only once. Raises OSError or StorageError."""
+        """Return a chunk, which can be read only once after :meth:`select`. Raises OSError or StorageError."""
         begin, end = index * CHUNK_BYTES, min((index + 1) * CHUNK_BYTES, self.size_bytes)
         pages, parts = list_pages(begin, end), []
         stored = {} if all(self._present[page] for page in pages) else self._fetch({index: self.names[index]})
@@ -86,7 +88,8 @@ class FrozenFile:
             else:
                 parts.append(cut_range(stored, low, high))
         with self._lock:
-            self._unread.discard(index)
+            if self._unread is not None:
+                self._unread.discard(index)
             self.last_read_s = time.monotonic()
         return b"".join(parts)
 
@@ -101,7 +104,7 @@ class FrozenFile:
     def close(self, error: Exception) -> None:
         """Delete the copies, and make later reads raise `error`. This is idempotent."""
         self._error = self._error or error
-        self._unread.clear()
+        self._unread = set()
         self.aside_pages.clear()
         if self._aside is not None:
             self._aside.close()

@@ -50,10 +50,12 @@ class LocalPages:
         for page in range(count, len(self.present)):
             self._mark_absent(page)
         del self.present[count:]
-        for page in range(len(self.present), count):
-            self.present.append(0)
-            if is_present:
-                self.mark_present(page)
+        added = range(len(self.present), count)
+        self.present += bytes([is_present]) * len(added)
+        self.count += is_present * len(added)
+        if is_present and self._order is not None:
+            for page in added:
+                self._order.add(page)
 
     def mark_present(self, page: int) -> None:
         self.count += not self.present[page]

@@ -5,18 +5,21 @@ from __future__ import annotations
 import logging
 import threading
 import time
+from contextlib import suppress
 
 from aurora_mysql.errors import DamagedFileError, StorageError
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.upload import renew_pin, upload_for_eviction
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.util.threads import start_thread
+from aurora_mysql.util.threads import NoThreadError, start_thread
 
 log = logging.getLogger(__name__)
 
 #: The pages of one step, whose chunks are fetched concurrently.
 _HYDRATION_PAGES = 32
 _RETRY_S, _RENEW_INTERVAL_S = 1.0, 30.0
+#: The chunks that uploads must have replaced before this process collects them.
+_MIN_COLLECTED_CHUNKS = 256
 
 
 def hydrate(file: BlockFile) -> None:
@@ -33,6 +36,7 @@ class CacheWorker:
     def __init__(self, file: BlockFile, store: CheckpointStore) -> None:
         self._file, self._store = file, store
         self._wakeup = threading.Event()
+        self._collector: threading.Thread | None = None
         self._next_page, self._renewed_s = 0, time.monotonic()
 
     def start(self) -> None:
@@ -61,12 +65,25 @@ class CacheWorker:
                 if not is_busy:
                     self._wakeup.wait(_RETRY_S if file.is_pinned else None)
 
+    def _collect_if_due(self) -> None:
+        """Collect on another thread, because the exclusive lock may wait for a long checkpoint."""
+        if self._store.collector.is_due(_MIN_COLLECTED_CHUNKS) and not (self._collector and self._collector.is_alive()):
+            with suppress(NoThreadError):  # it is logged, and the next upload tries again
+                self._collector = start_thread(self._collect, "chunk-collector")
+
+    def _collect(self) -> None:
+        try:
+            self._store.collect_candidates()
+        except (OSError, StorageError) as error:
+            log.info("the disk cache's replaced chunks are collected later: %s", error)
+
     def _step(self) -> bool:
         """Do the most urgent work, and return False if there is none."""
         file = self._file
         if file.needs_upload:
             upload_for_eviction(file, self._store)
             self._renewed_s = time.monotonic()
+            self._collect_if_due()
         elif file.is_pinned and time.monotonic() - self._renewed_s > _RENEW_INTERVAL_S:
             self._renewed_s = time.monotonic()
             renew_pin(file, self._store)

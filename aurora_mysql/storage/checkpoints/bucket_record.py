@@ -19,6 +19,7 @@ from aurora_mysql.storage.checkpoints.location import ChunkLocation
 from aurora_mysql.storage.checkpoints.manifests import Manifests, manifest_name
 from aurora_mysql.storage.checkpoints.shortening import Shortening
 from aurora_mysql.storage.chunks.blob_store import BlobStore, write_quorum
+from aurora_mysql.storage.chunks.index import ReadIndex
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
 
 log = logging.getLogger(__name__)
@@ -59,8 +60,8 @@ class ScrubPosition:
 class BucketRecord:
     """The record of one volume. Methods block, and tolerate the failure of one zone."""
 
-    def __init__(self, location: ChunkLocation) -> None:
-        self._location = location
+    def __init__(self, location: ChunkLocation, read_index: ReadIndex) -> None:
+        self._location, self._read_index = location, read_index
 
     def read_summary(self) -> BucketSummary | None:
         """Return the summary, or None if the cluster has no bucket or has not checked it yet."""
@@ -99,12 +100,12 @@ class BucketRecord:
     def read(self, kind: str, name: str) -> Checkpoint | None:
         """Return the newest copy of a manifest, or None if no zone has an intact one."""
         key = _to_key(kind, name)
-        copies = (try_decode_manifest(data, key) for data in set(self._read_copies(key)))
+        copies = (try_decode_manifest(data, key, self._read_index) for data in set(self._read_copies(key)))
         return max(filter(None, copies), key=lambda state: (state.created_us, state.proved), default=None)
 
     def read_nearest(self, kind: str) -> list[Checkpoint]:
         """Return the manifests as the nearest zone has each, which is enough for a report. Raises StorageError."""
-        nearest_first = Manifests(sorted(self._location.zones, key=lambda zone: zone.concurrency))
+        nearest_first = Manifests(sorted(self._location.zones, key=lambda zone: zone.concurrency), self._read_index)
         return list(filter(None, (nearest_first.read(f"{_DIRECTORY}/{kind}", name) for name in self.list_names(kind))))
 
     def add(self, kind: str, name: str, state: Checkpoint) -> None:
@@ -155,8 +156,8 @@ class BucketRecord:
 class RecordedManifests(Manifests):
     """Manifests whose changes also update the bucket's record, if there is one."""
 
-    def __init__(self, location: ChunkLocation, record: BucketRecord) -> None:
-        super().__init__(location)
+    def __init__(self, location: ChunkLocation, record: BucketRecord, read_index: ReadIndex) -> None:
+        super().__init__(location, read_index)
         self._record = record
 
     def write(self, kind: str, name: str, checkpoint: Checkpoint) -> None:

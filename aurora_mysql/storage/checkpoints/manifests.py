@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import PurePosixPath
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.chunks.blob_store import BlobStore, log_level_for, write_quorum
+from aurora_mysql.storage.chunks.index import ReadIndex
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest, try_decode_manifest
+from aurora_mysql.storage.chunks.store import ChunkStore
 
 log = logging.getLogger(__name__)
 
@@ -19,8 +22,8 @@ CHECKPOINTS, SNAPSHOTS = "checkpoints", "snapshots"
 class Manifests:
     """Manifests named ``<kind>/<name>.json``. Writes need two stores (or the only one), or raise StorageError."""
 
-    def __init__(self, stores: Sequence[BlobStore]) -> None:
-        self._stores = stores
+    def __init__(self, stores: Sequence[BlobStore], read_index: ReadIndex | None = None) -> None:
+        self._stores, self._read_index = stores, read_index or ChunkStore(stores).read_index
         #: The checkpoints that this process has read or written, by name, without their chunks.
         self._summaries: dict[str, Checkpoint] = {}
 
@@ -37,12 +40,22 @@ class Manifests:
         self._check_answers(kind, answered, cause, require_quorum)
         return names
 
+    def count_stores_by_lsn(self) -> Counter[int]:
+        """Count the stores that have each checkpoint, judging by manifest names only."""
+        counts: Counter[int] = Counter()
+        for store in self._stores:
+            try:
+                counts.update(int(name) for name in map(manifest_name, store.list_names(CHECKPOINTS)) if name.isdigit())
+            except OSError as error:
+                log.log(log_level_for(error), "%s not listed in %s: %s", CHECKPOINTS, store, error)
+        return counts
+
     def read(self, kind: str, name: str) -> Checkpoint | None:
         """Return one manifest from the first store that has it intact, or None."""
         key = f"{kind}/{name}.json"
         for store in self._stores:
             try:
-                if (checkpoint := try_decode_manifest(store.read(key), f"{key} in {store}")) is not None:
+                if checkpoint := try_decode_manifest(store.read(key), f"{key} in {store}", self._read_index):
                     return checkpoint
             except OSError as error:
                 log.log(log_level_for(error), "%s not read in %s: %s", key, store, error)
@@ -54,7 +67,8 @@ class Manifests:
 
     def read_surely(self, kind: str, name: str) -> Checkpoint | None:
         """Return one manifest, or None if it is damaged or gone everywhere. Raises OSError if any store fails."""
-        states = (try_decode_manifest(data, f"{kind}/{name}.json") for data in self.read_documents(kind, name))
+        documents = self.read_documents(kind, name)
+        states = (try_decode_manifest(data, f"{kind}/{name}.json", self._read_index) for data in documents)
         return next(filter(None, states), None)
 
     def summarize_checkpoints(self) -> list[Checkpoint]:
@@ -119,7 +133,7 @@ class Manifests:
                 if (key, document) in decoded:
                     continue
                 decoded.add((key, document))
-                checkpoint = try_decode_manifest(document, f"{key} in {store}")
+                checkpoint = try_decode_manifest(document, f"{key} in {store}", self._read_index)
                 if checkpoint is None or (cluster_id is not None and checkpoint.cluster_id != cluster_id):
                     continue
                 name = manifest_name(key)

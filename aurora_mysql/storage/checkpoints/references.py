@@ -1,19 +1,26 @@
-"""Find everything that a cluster's manifests refer to, for callers that then delete the rest.
+"""Find everything that a cluster's manifests refer to, for callers that then delete or check the rest.
 
 A manifest that can't be read may refer to any chunk, so these functions raise an error instead of leaving it out.
 """
 
 from __future__ import annotations
 
+import itertools
 import re
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.checkpoints.bucket_record import BucketRecord
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, Manifests, to_manifest_name
+from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, decode_part, get_index, refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint
+from aurora_mysql.storage.chunks.store import ChunkStore
+from aurora_mysql.util.gil import yield_gil
 
 _DIGEST = re.compile(rb"[0-9a-f]{40}")
+#: Either key identifies the remains of a manifest with index chunks.
+_INDEX_KEYS = re.compile(rb"index|chunk_count")
 
 
 class UnreadableManifestError(StorageError):
@@ -30,20 +37,85 @@ def read_every_snapshot(manifests: Manifests, record: BucketRecord) -> list[Chec
     return list(snapshots.values())
 
 
-def list_referenced_chunks(manifests: Manifests, record: BucketRecord, checkpoints: Iterable[Checkpoint]) -> set[str]:
-    """Return the chunks of all snapshots, of the `checkpoints`, and of any other checkpoint. Raises StorageError.
+def read_other_checkpoints(manifests: Manifests, record: BucketRecord, known: Iterable[Checkpoint]) -> list[Checkpoint]:
+    """Return states with the chunks of all checkpoints other than the `known` ones. Raises StorageError.
 
     A damaged checkpoint stays until it expires, which may take weeks. It therefore retains only the chunks that its
     bytes still name, and doesn't stop garbage collection as a damaged snapshot does.
     """
-    known = {to_manifest_name(checkpoint.lsn): checkpoint for checkpoint in checkpoints}
-    chunks = {name for state in (*known.values(), *read_every_snapshot(manifests, record)) for name in state.all_chunks}
-    for name in (manifests.list_all(CHECKPOINTS, require_quorum=True) | record.list_names(CHECKPOINTS)) - set(known):
+    names, states = manifests.list_all(CHECKPOINTS, require_quorum=True) | record.list_names(CHECKPOINTS), []
+    for name in names - {to_manifest_name(checkpoint.lsn) for checkpoint in known}:
         if (copy := record.read(CHECKPOINTS, name)) is not None:
-            chunks.update(copy.all_chunks)
+            states.append(copy)
         try:
             documents = manifests.read_documents(CHECKPOINTS, name)
         except OSError as error:
             raise UnreadableManifestError(f"the manifest of the checkpoint {name} can't be read: {error}") from error
-        chunks.update(digest.decode() for document in documents for digest in _DIGEST.findall(document))
-    return chunks
+        for document in documents:
+            digests = tuple(digest.decode() for digest in _DIGEST.findall(document))
+            chunks = IndexedNames(digests, 0, refuse_read) if _INDEX_KEYS.search(document) else digests
+            states.append(Checkpoint(0, 0, 1, "", chunks))
+    return states
+
+
+def iter_references(
+    states: Sequence[Checkpoint], read: ReadIndex, may_skip: Callable[[str, StorageError], bool]
+) -> Iterator[set[str]]:
+    """Yield all chunks of the `states`, one part of their files at a time. A shared index chunk is read once.
+
+    Raises:
+        UnreadableManifestError: an index chunk can't be read, and `may_skip` returns False for its name and error.
+    """
+    yield {name for state in states for name in state.listed_chunks}
+    for versions in itertools.zip_longest(*(get_index(state.chunks) for state in states)):
+        names = set[str]()
+        for version in set(filter(None, versions)):
+            try:
+                names.update(decode_part(read(version)))
+            except StorageError as error:
+                if not may_skip(version, error):
+                    raise UnreadableManifestError(f"an index chunk can't be read: {error}") from error
+        yield names
+        yield_gil()
+
+
+class SortedNames:
+    """A set of chunk names that takes 20 bytes for each, grouped by their first two digits."""
+
+    def __init__(self, groups: Iterable[Iterable[str]] = ()) -> None:
+        self._digests: defaultdict[str, bytearray] = defaultdict(bytearray)
+        for name in itertools.chain.from_iterable(groups):
+            self._digests[name[:2]] += bytes.fromhex(name)
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.select(name[:2])
+
+    def select(self, prefix: str) -> set[str]:
+        return set(decode_part(bytes(self._digests.get(prefix, b""))))
+
+    def iter_after(self, after: str) -> Iterator[str]:
+        for prefix in sorted(prefix for prefix in self._digests if prefix >= after[:2]):
+            yield from sorted(name for name in self.select(prefix) if name > after)
+
+
+class ChunkListing:
+    """One listing of all chunks, with which states can be compared. Raises StorageError."""
+
+    def __init__(self, chunks: ChunkStore) -> None:
+        self._chunks, self._stored = chunks, chunks.list_stored()
+        self._missing_by_part: dict[str, set[str]] = {}
+
+    def find_missing(self, state: Checkpoint) -> set[str]:
+        """Return the missing chunks of `state`, without those that only a missing index chunk names."""
+        parts = map(self._find_missing_in, self._stored.intersection(get_index(state.chunks)))
+        return (set(state.listed_chunks) - self._stored).union(*parts)
+
+    def _find_missing_in(self, name: str) -> set[str]:
+        if name not in self._missing_by_part:
+            try:
+                self._missing_by_part[name] = set(decode_part(self._chunks.read_index(name))) - self._stored
+            except ChunkUnavailableError:
+                raise
+            except StorageError:
+                self._missing_by_part[name] = {name}
+        return self._missing_by_part[name]

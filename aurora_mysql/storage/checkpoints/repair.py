@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import bisect
+import itertools
 from collections.abc import Callable, Iterable
 
+from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
+from aurora_mysql.storage.checkpoints.references import SortedNames, iter_references
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
-from aurora_mysql.storage.chunks.manifest import encode_manifest
+from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
 from aurora_mysql.storage.chunks.store import ChunkScrubStats
 
 
@@ -17,15 +19,15 @@ class StoreRepair:
 
     def __init__(self, store: CheckpointStore) -> None:
         self._store = store
-        #: The referenced chunks in order, and the names of the manifests from which they were read.
-        self._names: list[str] = []
-        self._listing: list[set[str]] = []
+        #: The referenced chunks, and the states from which they were read.
+        self._names = SortedNames()
+        self._states: list[Checkpoint] | None = None
 
     def scrub_batch(self, after: str, count: int, stats: ChunkScrubStats) -> str:
         """Check and repair the next `count` referenced chunks whose names sort after `after`.
 
         The first call of a round (`after` is empty) also repairs manifests. The last calls check one object of
-        archived redo each. The stores may change between calls.
+        archived redo each. The stores may change between calls, and new chunks may wait for the next round.
 
         Returns:
             The `after` for the next call; empty at the end of the round.
@@ -39,24 +41,27 @@ class StoreRepair:
                 return store.archive.scrub_next(after, stats)
             if not after:
                 self._repair_manifests()
-            listing = [store.manifests.list_all(kind) for kind in (CHECKPOINTS, SNAPSHOTS)]
-            if not after or listing != self._listing:
-                self._listing = listing
+                self._states = None
+            if self._states is None:
                 self._read_references()
-            start = bisect.bisect_right(self._names, after)
-            names, is_last = self._names[start : start + count], start + count >= len(self._names)
-            store.chunks.scrub(names, stats, self._is_needed)
-            if not is_last:
-                return names[-1]
-            self._names, self._listing = [], []
+            names = list(itertools.islice(self._names.iter_after(after), count + 1))
+            if store.chunks.scrub(names[:count], stats, self._is_needed):
+                store.loss_marker.set()
+            if len(names) > count:
+                return names[count - 1]
+            self._names, self._states = SortedNames(), None
             return ARCHIVE_PREFIX if any(store.archive.list_ranges()) else ""
 
     def _read_references(self) -> None:
-        states = (*self._store.all(), *self._store.snapshots())
-        self._names = sorted({name for state in states for name in state.all_chunks})
+        def is_lost(_: str, error: StorageError) -> bool:
+            return not isinstance(error, ChunkUnavailableError)  # the scrub reports it when it reaches its name
+
+        if (states := [*self._store.all(), *self._store.snapshots()]) != self._states:
+            self._names = SortedNames(iter_references(states, self._store.chunks.read_index, is_lost))
+            self._states = states
 
     def _is_needed(self, name: str) -> bool:
-        """Return False for a chunk that is still in the origin, or whose snapshot was replaced under the same name."""
+        """Return False for a chunk that is still in the origin, or that has been collected during this round."""
         if self._store.origin.find_store() is not None:
             return False
         self._read_references()
@@ -89,7 +94,7 @@ class StoreRepair:
             self._replicate(done, check)
             # These are the blocks that an instance's cache has evicted.
             for pin in () if store.location.is_bucket else store.list_pins():
-                self._replicate_chunks(pin.chunks, done)
+                self._replicate_chunks(pin.all_chunks, done)
 
     def _replicate(self, done: set[str], check: Callable[[], None]) -> None:
         store = self._store

@@ -1,4 +1,4 @@
-"""Decide which checkpoints and how much redo to keep for point-in-time restore. No I/O.
+"""Decide which checkpoints and how much redo to keep for point-in-time restore.
 
 A restore replays redo on top of an earlier checkpoint. All redo after the oldest retained checkpoint is kept, so every
 instant since that checkpoint can be restored. The empty database counts as a checkpoint before the first one.
@@ -7,9 +7,10 @@ instant since that checkpoint can be restored. The empty database counts as a ch
 from __future__ import annotations
 
 import itertools
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from aurora_mysql.storage.chunks.index import count_shared, get_index, iter_changed
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 
 #: The number of checkpoints that are always kept. The older one is a fallback if the newer one is unreadable.
@@ -35,6 +36,10 @@ class RestorePoint:
     lsn: int
     time_us: int
     is_proved: bool = False
+
+
+def to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
+    return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]
 
 
 def choose_retained(points: Sequence[RestorePoint], now_us: int, window_us: int) -> set[int]:
@@ -86,11 +91,18 @@ def is_proof_due(newest: Checkpoint, proved: Checkpoint | None, now_us: int, win
 
 def list_changed_chunks(checkpoint: Checkpoint, base: Checkpoint) -> list[int]:
     """Return the positions at which the file of `checkpoint` has another chunk than that of `base`."""
-    return [index for index, name in enumerate(checkpoint.chunks) if base.chunks[index : index + 1] != (name,)]
+    return [position for position, _ in iter_changed(checkpoint.chunks, base.chunks)]
 
 
 def is_mostly_new(checkpoint: Checkpoint, base: Checkpoint) -> bool:
+    if 2 * count_shared(checkpoint.chunks, base.chunks) > len(checkpoint.chunks):
+        return False
     return 2 * len(list_changed_chunks(checkpoint, base)) >= len(checkpoint.chunks)
+
+
+def compute_listing_interval_s(states: Iterable[Checkpoint]) -> float:
+    """Return the time between two listings of all chunks: a day for each TiB, and 0 if all `states` are small."""
+    return max((len(one.chunks) for one in states if get_index(one.chunks)), default=0) * 86_400 / (1 << 20)
 
 
 def needs_empty_database(points: Sequence[RestorePoint], now_us: int, window_us: int) -> bool:

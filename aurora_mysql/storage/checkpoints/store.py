@@ -10,7 +10,6 @@ import dataclasses
 import logging
 import re
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from pathlib import Path
@@ -19,20 +18,22 @@ from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.bucket_record import BucketRecord, BucketSummary, RecordedManifests
+from aurora_mysql.storage.checkpoints.collector import Collector, Retained
 from aurora_mysql.storage.checkpoints.location import ChunkLocation
-from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name, to_manifest_name
+from aurora_mysql.storage.checkpoints.loss_marker import LossMarker
+from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, to_manifest_name
+from aurora_mysql.storage.checkpoints.name_lists import NameLists
 from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.checkpoints.redo_archive import RedoArchive, RedoRange
-from aurora_mysql.storage.checkpoints.references import UnreadableManifestError, list_referenced_chunks
 from aurora_mysql.storage.checkpoints.retention import (
     MIN_CHECKPOINTS,
-    RestorePoint,
     Retention,
     choose_expired,
     needs_empty_database,
+    to_points,
 )
 from aurora_mysql.storage.checkpoints.shortening import ShorteningRecord
-from aurora_mysql.storage.chunks.blob_store import log_level_for, write_quorum
+from aurora_mysql.storage.chunks.blob_store import write_quorum
 from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
 from aurora_mysql.storage.chunks.database_file import ByteCounter, write_chunks
 from aurora_mysql.storage.chunks.gc_lock import LocalGcLock, LockKind
@@ -66,6 +67,7 @@ class CheckpointStore:
         root: the root key of an encrypted cluster. All chunks and all files read or written are then encrypted, so no
             plaintext of a DuckDB file reaches a disk.
         is_foreign: tells whether a bucket's checkpoint belongs to another history. It may raise StorageError.
+        is_upgraded: tells whether all of the cluster's processes can read index chunks.
     """
 
     def __init__(
@@ -77,14 +79,17 @@ class CheckpointStore:
         retention: Retention | None = None,
         root: RootKey | None = None,
         is_foreign: Callable[[Checkpoint], bool] = lambda _: False,
+        is_upgraded: Callable[[], bool] = lambda: False,
     ) -> None:
         self.location = self._stores = ChunkLocation(backend, volume_dir)
-        self.record, self._is_foreign = BucketRecord(self._stores), is_foreign
-        self.directory, self.manifests = volume_dir, RecordedManifests(self._stores, self.record)
-        self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
-        self.cluster_id, self.root = cluster_id, root
-        self.origin = Origin(volume_dir)
+        self.directory, self.cluster_id, self.root, self._is_foreign = volume_dir, cluster_id, root, is_foreign
+        self.origin, self.loss_marker = Origin(volume_dir), LossMarker(self.location.zones)
         self.chunks = ChunkStore(self._stores, codec_for(root), self.origin.find_store, self.location.has_left)
+        self.record = BucketRecord(self._stores, self.chunks.read_index)
+        self.manifests = RecordedManifests(self._stores, self.record, self.chunks.read_index)
+        self.name_lists = NameLists(self.chunks, self.manifests, is_upgraded)
+        self.collector = Collector(self.chunks, self.manifests, self.record, self.loss_marker, self.list_pins)
+        self.retention, self.shortening = retention or Retention(), ShorteningRecord(self._stores)
         self.archive = RedoArchive(self._stores, cluster_id, root)
 
     # -- checkpoints --------------------------------------------------------------------------------------------
@@ -96,22 +101,22 @@ class CheckpointStore:
             StorageError: fewer than two stores accepted it; earlier checkpoints stay.
         """
         # Concurrent publishers could leave different manifests for one LSN, and the chunks of only one of them.
-        with self.lock("publishing"), self._lock_exclusive() as check:
+        with self.lock("publishing"), self.lock("alone") as check:
             self._check_pinned(checkpoint)
             self.check_history()
             self.manifests.write_new(CHECKPOINTS, to_manifest_name(checkpoint.lsn), checkpoint, check)
-            self._collect_chunks(check, self._apply_retention(time.time_ns() // 1000))
+            self.collector.collect(check, *self._apply_retention(time.time_ns() // 1000), may_defer=True)
 
     def record_proof(self, checkpoint: Checkpoint) -> None:
         """Record that the published and pinned `checkpoint` was read in full. Raises StorageError."""
-        with self._lock_exclusive():
+        with self.lock("alone"):
             self._check_pinned(checkpoint)
             proved = dataclasses.replace(checkpoint, proved=True)
             self.manifests.write(CHECKPOINTS, to_manifest_name(checkpoint.lsn), proved)
 
     def withdraw_unproved(self) -> int:
         """Drop the checkpoints after the newest proved one, which may share a damaged block. Return their number."""
-        with self._lock_exclusive():
+        with self.lock("alone"):
             self.check_history()
             checkpoints = self._read_checkpoints()
             proved_lsn = max((one.lsn for one in self.select_complete(checkpoints) if one.proved), default=None)
@@ -119,15 +124,20 @@ class CheckpointStore:
 
     def collect(self) -> None:
         """Remove the chunks that nothing references, such as those of a failed checkpoint. Raises StorageError."""
-        with self._lock_exclusive() as check:
-            self._collect_chunks(check, self._read_checkpoints())
+        with self.lock("alone") as check:
+            self.collector.collect(check, self._read_checkpoints())
+
+    def collect_candidates(self) -> None:
+        """Remove the garbage that this process knows of, without listing a large store. Raises StorageError."""
+        with self.lock("alone") as check:
+            self.collector.collect(check, self._read_checkpoints(), ())
 
     def drop_older_half(self) -> int:
         """Drop the older half of the checkpoints that only the retention window needs, and return their number.
 
         Snapshots, pinned checkpoints, the newest two verified checkpoints and the newest proved one keep their chunks.
         """
-        with self._lock_exclusive() as check:
+        with self.lock("alone") as check:
             checkpoints = self._read_checkpoints()
             needed = sorted(checkpoint.lsn for checkpoint in checkpoints if checkpoint.is_verified)[-MIN_CHECKPOINTS:]
             if len(needed) < MIN_CHECKPOINTS:
@@ -135,7 +145,7 @@ class CheckpointStore:
             proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=None)
             older = sorted(one.lsn for one in checkpoints if one.lsn < needed[0] and one.lsn != proved_lsn)
             if dropped := self._drop(older[: (len(older) + 1) // 2]):
-                self._collect_chunks(check, self._read_checkpoints())
+                self.collector.collect(check, self._read_checkpoints())
         return dropped
 
     def summarize(self) -> list[Checkpoint]:
@@ -147,6 +157,14 @@ class CheckpointStore:
         """Return the newest readable checkpoint whose summary is accepted, or None."""
         found = (self.manifests.read(CHECKPOINTS, to_manifest_name(one.lsn)) for one in self.summarize() if accept(one))
         return next(filter(None, found), None)
+
+    def find_base(self, own_lsn: int) -> Checkpoint | None:
+        """Return the checkpoint at `own_lsn` if it is the newest proved one, and otherwise the newest verified one.
+
+        An older manifest may be one that a zone has failed to delete, so its chunks can't be trusted.
+        """
+        is_own = next((one.lsn for one in self.summarize() if one.proved), None) == own_lsn
+        return self.find_newest(lambda one: one.lsn == own_lsn if is_own else one.is_verified)
 
     def all(self) -> list[Checkpoint]:
         """Return every readable checkpoint of this cluster, newest first."""
@@ -175,30 +193,19 @@ class CheckpointStore:
 
     def newest_lsn(self) -> int:
         """Return the LSN of the newest checkpoint, judging by manifest names only, or 0 if there is none."""
-        return max(self._count_stores_by_lsn(), default=0)
+        self.location.refresh()
+        return max(self.manifests.count_stores_by_lsn(), default=0)
 
     def durable_lsn(self) -> int:
         """Return the LSN of the newest checkpoint that a quorum of stores has, or 0 if there is none."""
-        counts = self._count_stores_by_lsn()
-        return max((lsn for lsn, count in counts.items() if count >= write_quorum(self._stores)), default=0)
-
-    def _count_stores_by_lsn(self) -> Counter[int]:
-        """Count the stores that have each checkpoint, judging by manifest names only."""
         self.location.refresh()
-        counts: Counter[int] = Counter()
-        for store in self._stores:
-            try:
-                counts.update(
-                    int(stem) for key in store.list_names(CHECKPOINTS) if (stem := manifest_name(key)).isdigit()
-                )
-            except OSError as error:
-                log.log(log_level_for(error), "%s not listed in %s: %s", CHECKPOINTS, store, error)
-        return counts
+        counts = self.manifests.count_stores_by_lsn()
+        return max((lsn for lsn, count in counts.items() if count >= write_quorum(self._stores)), default=0)
 
     def oldest_lsn(self) -> int:
         """Return the LSN above which redo is needed. It is 0 until the empty database has left the window."""
         now_us, window_us = time.time_ns() // 1000, round(self.retention.window_s * 1e6)
-        points = _to_points(self.select_complete(self.summarize()))
+        points = to_points(self.select_complete(self.summarize()))
         if needs_empty_database(points, now_us, window_us) and self.shortening.read() is None:
             return 0
         return self.oldest_checkpoint_lsn()
@@ -215,7 +222,7 @@ class CheckpointStore:
         return self._find_needed_lsn(lambda verified: verified[MIN_CHECKPOINTS - 1].lsn)
 
     def _find_needed_lsn(self, choose: Callable[[Sequence[Checkpoint]], int]) -> int:
-        with self._lock_exclusive():
+        with self.lock("alone"):
             self.check_history()
             verified = [one for one in self.select_complete(self.summarize()) if one.is_verified]
             if len(verified) < MIN_CHECKPOINTS:
@@ -258,13 +265,13 @@ class CheckpointStore:
 
     def check_key(self, checkpoint: Checkpoint) -> None:
         """Raise StorageError unless `checkpoint` uses this cluster's root key, or neither is encrypted."""
-        if checkpoint.root != self.chunks.codec.root_id and checkpoint.all_chunks:
+        if checkpoint.root != self.chunks.codec.root_id and checkpoint.listed_chunks:
             how = f"encrypted with root key {checkpoint.root}" if checkpoint.root else "not encrypted"
             raise StorageError(f"the state at LSN {checkpoint.lsn} is {how}, unlike this cluster")
 
     def adopt(self, checkpoint: Checkpoint) -> None:
         """Register `checkpoint`, whose chunks are already stored here, as a checkpoint of this cluster."""
-        with self._lock_exclusive():
+        with self.lock("alone"):
             own = dataclasses.replace(checkpoint, cluster_id=self.cluster_id, name="")
             self.manifests.write(CHECKPOINTS, to_manifest_name(own.lsn), own)
 
@@ -305,7 +312,7 @@ class CheckpointStore:
         """
         self.check_new_name(name)
         counted = ByteCounter(redo_chunks)
-        with self._lock_exclusive() as check:
+        with self.lock("alone") as check:
             self.check_new_name(name)
             redo = tuple(self.chunks.put_all(counted))
             lsn, time_us = end()
@@ -328,13 +335,13 @@ class CheckpointStore:
         This needs no lock that the cluster's own processes honour. They drop a manifest before they list the snapshots
         and collect chunks, so a state that is still listed after this write has lost no chunk.
         """
-        with self._lock_exclusive() as check:
+        with self.lock("alone") as check:
             self.check_new_name(name)
 
             def check_retained() -> None:
                 check()
                 others = (*self.all(), *self.snapshots(), *self.list_pins())
-                if not any(one.name != name and one.all_chunks == state.all_chunks for one in others):
+                if not any(one.name != name and one.listed_chunks == state.listed_chunks for one in others):
                     raise StorageError(f"the state at LSN {state.lsn} has expired")
 
             snapshot = dataclasses.replace(state, name=name, created_us=time.time_ns() // 1000)
@@ -350,7 +357,7 @@ class CheckpointStore:
         """
         old, new = self.chunks.with_codec(source), self.chunks.with_codec(target)
         # The lock holds off garbage collection. After a crash here, the next collection removes the orphaned chunks.
-        with self._lock_exclusive() as check:
+        with self.lock("alone") as check:
             self.check_new_name(name)
             copy = dataclasses.replace(
                 reencode(snapshot, old, new, progress), name=name, created_us=time.time_ns() // 1000
@@ -367,12 +374,14 @@ class CheckpointStore:
             StorageError: the name is invalid or in use, a chunk is damaged, or fewer than two stores accepted it.
         """
         self.check_new_name(name)
+        if not self.name_lists.should_index(len(snapshot.chunks)):
+            snapshot = dataclasses.replace(snapshot, chunks=tuple(snapshot.chunks))
         with self.pin(lambda _: snapshot):
             for digest in dict.fromkeys(snapshot.all_chunks):
-                with self._lock_exclusive():  # garbage collection would delete the temporary file of a running write
+                with self.lock("alone"):  # garbage collection would delete the temporary file of a running write
                     self.chunks.copy_from(source, digest)
                 progress(1)
-            with self._lock_exclusive():
+            with self.lock("alone"):
                 self.check_new_name(name)
                 imported = dataclasses.replace(snapshot, name=name)
                 self.manifests.write(SNAPSHOTS, name, imported)
@@ -384,13 +393,14 @@ class CheckpointStore:
         Raises:
             StorageError: there is no such snapshot.
         """
-        with self._lock_exclusive() as check:
+        with self.lock("alone") as check:
             if not _NAME.fullmatch(name) or not self.manifests.has_snapshot(name):
                 raise StorageError(f"there is no snapshot {name!r}")
+            snapshot = self.manifests.read(SNAPSHOTS, name)
             self.manifests.drop(SNAPSHOTS, lambda key: key == f"{SNAPSHOTS}/{name}.json")
             if self.location.is_bucket and self.manifests.has_snapshot(name):
                 raise StorageError(f"the bucket has refused to delete the snapshot {name!r}")
-            return self._collect_chunks(check, self._read_checkpoints())
+            return self.collector.collect(check, self._read_checkpoints(), None if snapshot is None else [snapshot])
 
     # -- archived redo ------------------------------------------------------------------------------------------
 
@@ -427,15 +437,15 @@ class CheckpointStore:
 
     def pin_chunks(self, names: Sequence[str]) -> AbstractContextManager[None]:
         """Return a context that retains stored chunks, but no redo. The caller enters it under the shared lock."""
-        return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, tuple(names)))
+        return self._gc_lock().pin(Checkpoint(CHUNKS_ONLY_LSN, 0, 1, self.cluster_id, names))
 
-    def list_referenced(self) -> set[str]:
-        """Return every chunk that a manifest or a pin needs, under the exclusive lock. Raises StorageError."""
-        return self._list_referenced(self._read_checkpoints())
+    def read_retained(self) -> Retained:
+        """Return every manifest and pin, under the exclusive lock. Raises StorageError."""
+        return self.collector.read_retained(self._read_checkpoints())
 
     def list_pins(self) -> list[Checkpoint]:
         """Return the pinned checkpoints. The caller holds the exclusive lock."""
-        return self._gc_lock().pins()
+        return self._gc_lock().pins(self.chunks.read_index)
 
     @contextmanager
     def lock(self, kind: LockKind) -> Iterator[Callable[[], None]]:
@@ -474,35 +484,15 @@ class CheckpointStore:
             log.debug("the checkpoint at LSN %d is not compared with the volume: %s", checkpoint.lsn, error)
             return False
 
-    def _apply_retention(self, now_us: int) -> list[Checkpoint]:
-        """Drop the checkpoints that have expired, and return the others."""
+    def _apply_retention(self, now_us: int) -> tuple[list[Checkpoint], list[Checkpoint]]:
+        """Drop the checkpoints that have expired. Return the retained ones and the dropped ones."""
         checkpoints, window_us = self._read_checkpoints(), round(self.retention.window_s * 1e6)
-        points, complete = _to_points(checkpoints), _to_points(self.select_complete(checkpoints))
+        points, complete = to_points(checkpoints), to_points(self.select_complete(checkpoints))
         expired = choose_expired(self._list_lsns(), points, complete, now_us, window_us)
         keys = {f"{CHECKPOINTS}/{to_manifest_name(lsn)}.json" for lsn in expired}
         self.manifests.drop(CHECKPOINTS, lambda key: key in keys or key.endswith(".tmp"))
-        return [checkpoint for checkpoint in checkpoints if checkpoint.lsn not in expired]
-
-    def _list_referenced(self, checkpoints: Sequence[Checkpoint]) -> set[str]:
-        pinned = {name for pin in self.list_pins() for name in pin.all_chunks}
-        return pinned | list_referenced_chunks(self.manifests, self.record, checkpoints)
-
-    def _collect_chunks(self, check: Callable[[], None], checkpoints: Sequence[Checkpoint]) -> int:
-        """Remove unreferenced chunks, unless an unreadable manifest or another cluster's writer may need them."""
-        if self._read_summary().conflict:
-            return 0
-        try:
-            return self.chunks.keep_only(self._list_referenced(checkpoints), check)
-        except UnreadableManifestError as error:
-            log.warning("chunks are not collected: %s", error)
-            return 0
+        retained = [one for one in checkpoints if one.lsn not in expired]
+        return retained, [one for one in checkpoints if one.lsn in expired]
 
     def _gc_lock(self) -> LocalGcLock | DistributedGcLock:
         return get_locator(self.directory.parent).gc_lock(self.directory)
-
-    def _lock_exclusive(self) -> AbstractContextManager[Callable[[], None]]:
-        return self.lock("alone")
-
-
-def _to_points(checkpoints: Iterable[Checkpoint]) -> list[RestorePoint]:
-    return [RestorePoint(checkpoint.lsn, checkpoint.time_us, checkpoint.proved) for checkpoint in checkpoints]

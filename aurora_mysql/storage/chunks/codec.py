@@ -23,7 +23,7 @@ FORMAT_VERSION = 1
 
 _MAGIC = b"ACE1"
 _HEAD = struct.Struct("<4sHH16s")
-_NAME_BYTES = 20
+NAME_BYTES = 20
 
 
 class ChunkCodec(Protocol):
@@ -44,7 +44,7 @@ class PlainChunks:
     root_id = ""
 
     def name(self, data: bytes) -> str:
-        return hashlib.blake2b(data, digest_size=_NAME_BYTES).hexdigest()
+        return hashlib.blake2b(data, digest_size=NAME_BYTES).hexdigest()
 
     def pack(self, data: bytes, name: str) -> bytes:
         return zstandard.compress(data, 1)
@@ -63,7 +63,7 @@ class EncryptedChunks:
         self.root_id = root.id
 
     def name(self, data: bytes) -> str:
-        return hashlib.blake2b(data, digest_size=_NAME_BYTES, key=self._name_key).hexdigest()
+        return hashlib.blake2b(data, digest_size=NAME_BYTES, key=self._name_key).hexdigest()
 
     def pack(self, data: bytes, name: str) -> bytes:
         encrypted = encrypt_bytes(self._root, "chunk", zstandard.compress(data, 1), name.encode())

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Literal
 
+from aurora_mysql.storage.chunks.index import ReadIndex, refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.storage.chunks.pins import Pins
 
@@ -47,6 +48,6 @@ class LocalGcLock:
             path.unlink(missing_ok=True)
             os.close(descriptor)
 
-    def pins(self) -> list[Checkpoint]:
+    def pins(self, read_index: ReadIndex = refuse_read) -> list[Checkpoint]:
         """Return the pinned checkpoints. The caller holds the exclusive lock."""
-        return self._pins.active()
+        return self._pins.active(read_index)

@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import json
 import logging
+from collections.abc import Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any
 from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
+from aurora_mysql.storage.chunks.index import IndexedNames, ReadIndex, get_index, refuse_read
 
 log = logging.getLogger(__name__)
 
-FORMAT_VERSION = 3
-#: Manifests of unencrypted chunks are still written with this version.
-_PLAIN_FORMAT_VERSION = 2
+FORMAT_VERSION = 4
+#: Manifests without index chunks are still written with these versions.
+_PLAIN_FORMAT_VERSION, _ENCRYPTED_FORMAT_VERSION = 2, 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +28,7 @@ class Checkpoint:
         size_bytes: the file's size; 0, with no chunks, for the empty database.
         created_us: when the manifest was created (Unix microseconds).
         cluster_id: the cluster that owns it.
-        chunks: the digests of the file's chunks, in order.
+        chunks: the digests of the file's chunks, in order. Those of a large file are read on demand (index.py).
         time_us: the time of its last commit, or a later time.
         base_lsn: the LSN of the file itself; equal to `lsn` when there is no redo.
         redo: the digests of the redo from `base_lsn` + 1 to `lsn` (see redo/archive.py), in order.
@@ -41,7 +43,7 @@ class Checkpoint:
     size_bytes: int
     created_us: int
     cluster_id: str
-    chunks: tuple[str, ...]
+    chunks: Sequence[str]
     time_us: int = 0
     base_lsn: int = -1
     redo: tuple[str, ...] = field(default=())
@@ -68,15 +70,24 @@ class Checkpoint:
 
     @property
     def all_chunks(self) -> tuple[str, ...]:
-        return self.chunks + self.redo
+        """All chunks that it needs, beginning with its index chunks. Raises StorageError if one can't be read."""
+        return (*get_index(self.chunks), *self.chunks, *self.redo)
+
+    @property
+    def listed_chunks(self) -> tuple[str, ...]:
+        """The chunks that the manifest itself names."""
+        return (*(get_index(self.chunks) or self.chunks), *self.redo)
 
 
 def encode_manifest(checkpoint: Checkpoint) -> bytes:
     values = {one.name: getattr(checkpoint, one.name) for one in fields(checkpoint)}
-    version = FORMAT_VERSION
+    version = _ENCRYPTED_FORMAT_VERSION
     if not checkpoint.root:
         values.pop("root")
         version = _PLAIN_FORMAT_VERSION
+    if index := get_index(checkpoint.chunks):
+        values.update(index=index, chunk_count=len(values.pop("chunks")))
+        version = FORMAT_VERSION
     # These are stored outside the body, where older releases ignore them.
     flags = {"proved": values.pop("proved")} | ({"checked": True} if values.pop("checked") else {})
     body = json.dumps(values)
@@ -84,7 +95,7 @@ def encode_manifest(checkpoint: Checkpoint) -> bytes:
     return json.dumps(document).encode()
 
 
-def decode_manifest(data: bytes, source: str) -> Checkpoint:
+def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_read) -> Checkpoint:
     """Parse a manifest. `source` names it in error messages.
 
     Raises:
@@ -100,17 +111,19 @@ def decode_manifest(data: bytes, source: str) -> Checkpoint:
         if crc32(document["body"].encode()) != document["crc32"]:
             raise ValueError("wrong checksum")
         values = json.loads(document["body"])
-        lists = {key: tuple(values.get(key, ())) for key in ("chunks", "redo")}
+        lists: dict[str, Sequence[str]] = {key: tuple(values.get(key, ())) for key in ("chunks", "redo")}
+        if "index" in values:
+            lists["chunks"] = IndexedNames(values.pop("index"), values.pop("chunk_count"), read_index)
         flags = {key: document.get(key, False) for key in ("proved", "checked")}
         return Checkpoint(**{**values, **lists, **flags})
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise CorruptRecordError(f"{source} can't be read: {error}") from error
 
 
-def try_decode_manifest(data: bytes | None, source: str) -> Checkpoint | None:
+def try_decode_manifest(data: bytes | None, source: str, read_index: ReadIndex) -> Checkpoint | None:
     """Parse a manifest. Return None if it is unusable (with a warning) or was just removed (`data` is None)."""
     try:
-        return None if data is None else decode_manifest(data, source)
+        return None if data is None else decode_manifest(data, source, read_index)
     except (CorruptRecordError, VolumeFormatError) as error:
         log.warning("checkpoint manifest can't be used: %s", error)
         return None

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from aurora_mysql.storage.chunks.index import ReadIndex, refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint, decode_manifest, encode_manifest
 
 
@@ -40,7 +41,7 @@ class Pins:
             raise
         return descriptor, path
 
-    def active(self) -> list[Checkpoint]:
+    def active(self, read_index: ReadIndex = refuse_read) -> list[Checkpoint]:
         """Return the checkpoints that live processes have pinned, and remove the pins of dead ones.
 
         Raises:
@@ -54,7 +55,7 @@ class Pins:
                 try:
                     fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
                 except OSError:
-                    pinned.append(decode_manifest(path.read_bytes(), str(path)))
+                    pinned.append(decode_manifest(path.read_bytes(), str(path), read_index))
                 else:
                     path.unlink(missing_ok=True)
         return pinned

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
+from aurora_mysql.storage.chunks.index import IndexedNames, get_index
 from aurora_mysql.storage.chunks.manifest import Checkpoint
 from aurora_mysql.storage.chunks.store import ChunkStore
 
@@ -15,14 +16,19 @@ def reencode(state: Checkpoint, source: ChunkStore, target: ChunkStore, progress
     Raises:
         StorageError: a chunk is lost, or too few stores accepted one.
     """
-    names = list(dict.fromkeys(state.all_chunks))
+    names = list(dict.fromkeys((*state.chunks, *state.redo)))
     copies: dict[str, str] = {}
     for name, copy in zip(names, target.put_all(source.get_all(names)), strict=True):
         copies[name] = copy
         progress(1)
+    chunks: Sequence[str] = tuple(copies[name] for name in state.chunks)
+    if index := get_index(state.chunks):
+        chunks = IndexedNames.build(chunks, {}, len(chunks), target.read_index)
+        target.put_index(chunks)
+        progress(len(index))
     return dataclasses.replace(
         state,
-        chunks=tuple(copies[name] for name in state.chunks),
+        chunks=chunks,
         redo=tuple(copies[name] for name in state.redo),
         root=target.codec.root_id,
     )

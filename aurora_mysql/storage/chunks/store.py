@@ -21,11 +21,22 @@ from typing import TypeVar
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.chunks.blob_store import DAMAGED_SUFFIX, BlobStore, log_level_for, mark_object, write_quorum
 from aurora_mysql.storage.chunks.codec import CHUNK_BYTES, PLAIN_CHUNKS, ChunkCodec, is_intact
+from aurora_mysql.storage.chunks.index import IndexedNames, get_index
 
-__all__ = ["CHUNK_BYTES", "ChunkScrubStats", "ChunkStore", "map_ordered"]
+__all__ = [
+    "CHUNKS_DIRECTORY",
+    "CHUNK_BYTES",
+    "ChunkScrubStats",
+    "ChunkStore",
+    "map_ordered",
+    "to_chunk_name",
+    "to_object_key",
+]
 log = logging.getLogger(__name__)
 
-_DIRECTORY = "chunks"
+CHUNKS_DIRECTORY = "chunks"
+#: A request for one chunk costs about as much as this many names of a listing.
+_LISTED_PER_REQUEST = 100
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -62,6 +73,8 @@ class ChunkStore:
     ) -> None:
         self._stores, self._find_origin, self._has_left = stores, find_origin, has_left
         self.codec = codec
+        #: A chunk was stored without one of its replicas. The caller that repairs this resets it.
+        self.has_missed_store = False
 
     def with_codec(self, codec: ChunkCodec) -> ChunkStore:
         """Return a chunk store over the same blob stores with another codec."""
@@ -82,7 +95,7 @@ class ChunkStore:
         listings: list[set[str]] = []
         for store in self._stores:
             try:
-                names = {key.rpartition("/")[2] for key in store.list_names(_DIRECTORY)}
+                names = {key.rpartition("/")[2] for key in store.list_names(CHUNKS_DIRECTORY)}
                 markers = {name for name in names if name.endswith(DAMAGED_SUFFIX)}
                 listings.append(names - markers - {marker.removesuffix(DAMAGED_SUFFIX) for marker in markers})
             except OSError as error:
@@ -90,6 +103,42 @@ class ChunkStore:
         if len(listings) < write_quorum(self._stores):
             raise StorageError(f"only {len(listings)} of {len(self._stores)} blob stores can be read")
         return set.intersection(*listings)
+
+    def find_missing(self, names: set[str], stored_count: int) -> set[str]:
+        """Return the `names` that :meth:`list_stored` lacks, in the cheaper way for about `stored_count` chunks."""
+        if len(names) * _LISTED_PER_REQUEST > stored_count:
+            return names - self.list_stored()
+        answers = zip(names, self._map_ordered(self._is_stored, names), strict=True)
+        return {name for name, is_stored in answers if not is_stored}
+
+    def _is_stored(self, name: str) -> bool:
+        key, answers = to_object_key(name), []
+        for store in self._stores:
+            try:
+                answers.append(store.has(key) and not store.has(key + DAMAGED_SUFFIX))
+            except OSError as error:
+                log.log(log_level_for(error), "chunk not looked for in %s: %s", store, error)
+        return len(answers) >= write_quorum(self._stores) and all(answers)
+
+    def put_index(self, names: IndexedNames, stored: Sequence[str] = ()) -> None:
+        """Store the index chunks that `names` doesn't share with the `stored` names. Raises like :meth:`put`."""
+        known = set(get_index(stored))
+
+        def put(number: int) -> None:
+            name = names.index_chunks[number]
+            # A damaged one is noticed long before the scrubber marks it, and it is small.
+            self._store(name, lambda: PLAIN_CHUNKS.pack(names.load_part(number), name), must_write=True)
+
+        list(self._map_ordered(put, (number for number, name in enumerate(names.index_chunks) if name not in known)))
+
+    def read_index(self, name: str) -> bytes:
+        """Return an index chunk. This needs no key, writes nothing, and raises like :meth:`get`."""
+        return self._read_first_intact(name, PLAIN_CHUNKS.unpack, repair=False)
+
+    def load_index(self, names: Sequence[str]) -> None:
+        """Read all index chunks of `names` into its memory. Raises like :meth:`get`."""
+        if isinstance(names, IndexedNames):
+            list(self._map_ordered(names.load_part, names.list_unloaded()))
 
     def put_all(self, chunks: Iterable[bytes]) -> Iterator[str]:
         """Store each chunk, concurrently if the backend benefits, and yield the names in order."""
@@ -112,13 +161,13 @@ class ChunkStore:
     def _map_ordered(self, work: Callable[[T], R], items: Iterable[T], min_threads: int = 1) -> Iterator[R]:
         return map_ordered(work, items, max(min_threads, *(store.concurrency for store in self._stores)))
 
-    def _store(self, name: str, pack: Callable[[], bytes]) -> None:
+    def _store(self, name: str, pack: Callable[[], bytes], *, must_write: bool = False) -> None:
         packed: bytes | None = None
         stored = 0
-        key = _object_key(name)
+        key = to_object_key(name)
         for store in self._stores:
             try:
-                if not (is_stored := store.has(key)) or store.has(key + DAMAGED_SUFFIX):
+                if not (is_stored := store.has(key)) or must_write or store.has(key + DAMAGED_SUFFIX):
                     if packed is None:
                         packed = pack()
                     store.write(key, packed)
@@ -129,6 +178,8 @@ class ChunkStore:
                 log.log(log_level_for(error), "chunk not stored in %s: %s", store, error)
         if stored < write_quorum(self._stores):
             raise StorageError(f"only {stored} of {len(self._stores)} blob stores could store a chunk")
+        if stored < len(self._stores):
+            self.has_missed_store = True
 
     def copy_from(self, source: ChunkStore, name: str) -> None:
         """Verify the chunk `name` of `source` and copy it here without repacking it.
@@ -153,7 +204,7 @@ class ChunkStore:
     def sync_shared(self) -> None:
         """Make the shared chunks durable."""
         for store in self._stores:
-            store.sync_shared(_DIRECTORY)
+            store.sync_shared(CHUNKS_DIRECTORY)
 
     def get(self, name: str) -> bytes:
         """Return the chunk from the first store with an intact replica, and repair the stores tried before it.
@@ -226,23 +277,34 @@ class ChunkStore:
     def replicate(self, name: str) -> None:
         """Copy the chunk to every store that lacks it. Raises OSError or StorageError on failure."""
         for store in self._stores:
-            if not store.has(_object_key(name)):
-                store.write(_object_key(name), self.get_packed(name, repair=False))
+            if not store.has(to_object_key(name)):
+                store.write(to_object_key(name), self.get_packed(name, repair=False))
 
     def keep_only(self, names: Iterable[str], check: Callable[[], None] = lambda: None) -> int:
         """Delete all objects except the chunks in `names`, and return how many were deleted.
 
         `check` raises if the GC lock was lost, since other processes may then be storing chunks.
         """
-        keep, removed = {_object_key(name) for name in names}, 0
+        keep = set(map(to_object_key, names))
+
+        def list_garbage(store: BlobStore) -> list[str]:
+            return [key for key in store.list_names(CHUNKS_DIRECTORY) if key.removesuffix(DAMAGED_SUFFIX) not in keep]
+
+        return self._remove(list_garbage, check)
+
+    def remove_objects(self, keys: Sequence[str], check: Callable[[], None]) -> int:
+        """Delete the objects in every store, under the same conditions as :meth:`keep_only`."""
+        return self._remove(lambda _: keys, check)
+
+    def _remove(self, list_keys: Callable[[BlobStore], Sequence[str]], check: Callable[[], None]) -> int:
+        removed = 0
         for store in self._stores:
             try:
-                listed = store.list_names(_DIRECTORY)
-                for key in [key for key in listed if key.removesuffix(DAMAGED_SUFFIX) not in keep]:
+                for key in list_keys(store):
                     check()
                     store.remove(key)
                     removed += 1
-            except OSError as error:  # the next collection removes the rest
+            except OSError as error:  # a later collection or sweep removes the rest
                 log.log(log_level_for(error), "chunks not collected in %s: %s", store, error)
         return removed
 
@@ -266,13 +328,18 @@ def map_ordered(work: Callable[[T], R], items: Iterable[T], threads: int) -> Ite
                 future.cancel()
 
 
-def _object_key(name: str) -> str:
-    return f"{_DIRECTORY}/{name[:2]}/{name}"
+def to_object_key(name: str) -> str:
+    return f"{CHUNKS_DIRECTORY}/{name[:2]}/{name}"
+
+
+def to_chunk_name(key: str) -> str:
+    """Return the name of the chunk whose replica or marker has `key`."""
+    return key.rpartition("/")[2].removesuffix(DAMAGED_SUFFIX)
 
 
 def _share(target: BlobStore, source: BlobStore, name: str) -> bool:
     try:
-        return target.share(source, _object_key(name))
+        return target.share(source, to_object_key(name))
     except OSError as error:
         raise StorageError(f"chunk {name} can't be shared: {error}") from error
 
@@ -280,7 +347,7 @@ def _share(target: BlobStore, source: BlobStore, name: str) -> bool:
 def _read(store: BlobStore, name: str, failed: list[BlobStore]) -> bytes | None:
     """Return the chunk as `store` has it, or None. A store that can't be read is added to `failed`."""
     try:
-        return store.read(_object_key(name))
+        return store.read(to_object_key(name))
     except OSError as error:
         log.log(log_level_for(error), "chunk not read in %s: %s", store, error)
         failed.append(store)
@@ -293,7 +360,7 @@ def _verify_packed(packed: bytes, name: str) -> bytes | None:
 
 def _repair(store: BlobStore, name: str, packed: bytes) -> None:
     try:
-        store.write(_object_key(name), packed)
+        store.write(to_object_key(name), packed)
         log.warning("chunk %s repaired in %s", name, store)
     except OSError as error:
         log.log(log_level_for(error), "chunk %s not repaired in %s: %s", name, store, error)
@@ -301,6 +368,6 @@ def _repair(store: BlobStore, name: str, packed: bytes) -> None:
 
 def _set_marker(store: BlobStore, name: str, *, is_damaged: bool) -> None:
     try:
-        mark_object(store, _object_key(name), is_damaged=is_damaged)
+        mark_object(store, to_object_key(name), is_damaged=is_damaged)
     except OSError as error:
         log.log(log_level_for(error), "the marker of chunk %s is not updated in %s: %s", name, store, error)

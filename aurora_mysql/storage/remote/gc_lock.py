@@ -13,6 +13,7 @@ from contextlib import ExitStack, closing, contextmanager
 from aurora_mysql.errors import StorageError
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.chunks.gc_lock import LockKind
+from aurora_mysql.storage.chunks.index import ReadIndex, refuse_read
 from aurora_mysql.storage.chunks.manifest import Checkpoint, decode_manifest, encode_manifest
 from aurora_mysql.storage.remote.wire import Connection, Link, call_remote, decode_response, encode_request
 
@@ -35,7 +36,7 @@ class DistributedGcLock:
         with self._acquire(encode_request("pin", encode_manifest(state))):
             yield
 
-    def pins(self) -> list[Checkpoint]:
+    def pins(self, read_index: ReadIndex = refuse_read) -> list[Checkpoint]:
         by_machine = {}
         for machine in self._node_dir.roster.zone_owners():
             try:
@@ -43,7 +44,9 @@ class DistributedGcLock:
             except OSError as error:
                 log.debug("the pins on %s are not known: %s", machine.name, error)
         self._require_majority(list(by_machine))
-        return [decode_manifest(pin, f"a pin on {name}") for name, pins in by_machine.items() for pin in pins]
+        return [
+            decode_manifest(pin, f"a pin on {name}", read_index) for name, pins in by_machine.items() for pin in pins
+        ]
 
     @contextmanager
     def _acquire(self, message: bytes) -> Iterator[dict[str, Connection]]:

@@ -30,8 +30,8 @@ _ZONE_DIRECTORIES = (*BACKUP_PREFIXES, "location")
 class StorageHandler:
     """Handles the requests of one connection. Its locks, pins and scrubs end with the connection."""
 
-    def __init__(self, root: Path, copies: CopyService) -> None:
-        self._root, self._copies = root, copies
+    def __init__(self, root: Path, copies: CopyService, find_manifest_format: Callable[[], int] = lambda: 0) -> None:
+        self._root, self._copies, self._find_manifest_format = root, copies, find_manifest_format
         self._scrubs: dict[str, Iterator[int]] = {}
         self._resources, self._gc_lock = ExitStack(), LocalGcLock(root / "volume")
 
@@ -62,6 +62,7 @@ class StorageHandler:
             "lock": self._lock,
             "pin": lambda state: self._resources.enter_context(gc_lock.pin(decode_manifest(state, "a pin"))),
             "pins": lambda: [encode_manifest(state) for state in gc_lock.pins()],
+            "manifest_format": self._find_manifest_format,
             "holds": lambda: None,
             "discard": self._discard,
         }

@@ -15,6 +15,7 @@ FORK_SERVER_MODULE = "aurora_mysql.cluster.fork_server"
 MODULES = (
     FORK_SERVER_MODULE,
     *PARENT_MODULES,
+    "aurora_mysql.cluster.instance.continuation_main",
     "aurora_mysql.backup.materialise",
     "aurora_mysql.cluster.fleet.etcd_main",
     "aurora_mysql.cluster.fleet.helper_main",

@@ -7,20 +7,26 @@ import dataclasses
 import hashlib
 import subprocess
 import sys
+import threading
+from contextlib import closing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from aurora_mysql.backup.materialise import RestoredFile
 from aurora_mysql.errors import DamagedFileError, StorageError
+from aurora_mysql.storage.cache import upload
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, HEADER_BYTES
+from aurora_mysql.storage.checkpoints.name_lists import NameLists
 from aurora_mysql.storage.checkpoints.retention import is_proof_due
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
 from replicas import checkpointer as checkpointer_module
 from replicas.checkpointer import Checkpointer
 from replicas.proof import has_valid_checksum, verify_checkpoint
 from tests.support.checkpoints import publish_file
-from tests.support.redo_cluster import CLUSTER_ID, Node, new_volume, run
+from tests.support.redo_cluster import CLUSTER_ID, TABLE, Node, new_volume, run
 
 #: The column statistics in the metadata have only the beginning of a value.
 MARK = "a value whose end is going to be damaged"
@@ -97,6 +103,58 @@ def test_background_proof_replaces_the_last_one_or_withdraws_checkpoints(tmp_pat
         await checkpointer.take()
         await checkpointer.proof
         assert store.all()[0].lsn == proved_lsn and checkpointer.rank == 0
+        await writer.crash()
+
+    run(work)
+
+
+def test_checkpoints_continue_while_another_instance_stores_its_file(tmp_path, monkeypatch) -> None:
+    async def work() -> None:
+        writer, store, _ = await start_writer(tmp_path, monkeypatch)
+        await writer.crash()
+        successor = await Node(tmp_path, "instance-2").open()
+        await successor.promote()
+        checkpointer, may_go_on = Checkpointer(successor.engine, store), threading.Event()
+        monkeypatch.setattr(checkpointer_module, "_TAKEOVER_WAIT_S", 0)
+        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
+        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: False)
+        monkeypatch.setattr(upload, "_BATCH_CHUNKS", 1)
+        monkeypatch.setattr(upload, "time", Mock(sleep=lambda _: may_go_on.wait(120)))
+
+        async def add_row(number: int) -> None:
+            lsn = await successor.insert(number)
+            await checkpointer.take()
+            assert (store.all()[0].lsn, store.all()[0].checked, checkpointer.rank) == (lsn, True, 2 + lsn)
+            store.write_file(store.all()[0], tmp_path / "restored")
+            with closing(RestoredFile(tmp_path / "restored")) as restored:
+                assert restored.count_rows(TABLE) == 130_000 + number
+
+        try:
+            await add_row(1)
+            await add_row(2)
+            assert not checkpointer.takeover.done()
+        finally:
+            may_go_on.set()
+        await checkpointer.takeover
+        await add_row(3)
+        assert checkpointer.takeover is None and successor.engine.column_store.file.base_lsn == store.newest_lsn()
+        assert not (successor.engine.directory / "continuation").exists()
+        await successor.crash()
+
+    run(work)
+
+
+def test_a_file_with_index_chunks_is_checked_and_proved(tmp_path, monkeypatch) -> None:
+    async def work() -> None:
+        monkeypatch.setattr(NameLists, "should_index", lambda *_: True)
+        writer, store, checkpointer = await start_writer(tmp_path, monkeypatch)
+        monkeypatch.setattr(checkpointer_module, "is_mostly_new", lambda *_: False)
+        assert store.all()[0].proved and store.all()[0].chunks.index_chunks
+        damage_writes(monkeypatch)
+        await writer.insert(1, value=MARK)
+        with pytest.raises(DamagedFileError, match="checksum"):
+            await checkpointer.take()
+        checkpointer.stop()
         await writer.crash()
 
     run(work)

@@ -21,6 +21,8 @@ from aurora_mysql.storage.cache.geometry import BLOCK_BYTES, list_pages
 from aurora_mysql.storage.cache.upload import renew_pin, upload_checkpoint, upload_for_eviction
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
+from aurora_mysql.storage.checkpoints.sweep import Sweeper
+from aurora_mysql.storage.chunks import index
 from tests.support.block_files import ModelFile, open_checkpoint, publish, read_checkpoint
 from tests.support.checkpoints import scrub
 from tests.support.exhaustive import mark_seeds
@@ -31,7 +33,7 @@ BLOCKS, STEPS = 20, 150
 class World:
     def __init__(self, root, seed, backend):
         self.root, self.chance, self.numbers = root, random.Random(seed), itertools.count(2)
-        self.store = CheckpointStore(root / "volume", "c", backend=backend)
+        self.store = CheckpointStore(root / "volume", "c", backend=backend, is_upgraded=lambda: True)
         first = ModelFile(BlockFile(root / "first" / "file"), seed)
         for page in range(BLOCKS + 1):
             first.write_page(page)
@@ -79,7 +81,7 @@ class World:
         frozen, content = model.file.freeze(), model.content
         yield
         with ExitStack() as pins:
-            names = upload_checkpoint(model.file, frozen, self.store, pins)
+            names = upload_checkpoint(model.file, frozen, self.store, pins, in_batches=self.chance.random() < 0.2)
             self.contents[names] = content
             yield
             lsn, is_proved = next(self.numbers), self.chance.random() < 0.3
@@ -122,14 +124,17 @@ class World:
 
     def collect(self):
         yield
-        self.store.collect()
+        self.chance.choice((self.store.collect, Sweeper(self.store).sweep_if_due))()
         yield
         self.store.drop_older_half()
 
 
 @pytest.mark.parametrize("url", ["", "memory:///cluster"], ids=["zones", "bucket"])
-@pytest.mark.parametrize("seed", mark_seeds(range(12), default=[0]))
+@pytest.mark.parametrize("seed", mark_seeds(range(12), default=[0, 1]))
 def test_no_needed_chunk_is_collected(tmp_path, monkeypatch, seed, url):
+    if seed % 2:
+        monkeypatch.setattr(index, "PART_CHUNKS", 2)
+    monkeypatch.setattr("aurora_mysql.storage.cache.upload._BATCH_CHUNKS", 3)
     monkeypatch.setattr(new_cluster, "MAX_COPIED_BYTES", 0)
     monkeypatch.setattr("os.fsync", lambda _: None)
     monkeypatch.setattr("aurora_mysql.storage.cache.block_file._MAX_STALL_S", -1)  # no thread uploads meanwhile
@@ -149,7 +154,7 @@ def test_no_needed_chunk_is_collected(tmp_path, monkeypatch, seed, url):
                 actors[number].close()  # like a crash, this ends the actor's pins
                 actors[number] = kinds[number]()
             stored, kept = world.store.chunks.list_stored(), world.store.all()
-            assert all(stored.issuperset(state.chunks) for state in (*kept, *world.store.snapshots()))
+            assert all(stored.issuperset(state.all_chunks) for state in (*kept, *world.store.snapshots()))
             assert any(checkpoint.proved for checkpoint in kept)
     finally:
         for actor in actors:
