@@ -558,9 +558,9 @@ class Table:
     def ingest(self, records: Records, lsn: int, horizon_lsn: int) -> None:
         """Move collected records of the commit `lsn` straight to the file."""
     def encode_for_load(self, batches: Sequence[_Batch]) -> Records: ...
-    def begin_load(self, scratch: IO[bytes]) -> Filler:
-        """Prepare the load, which sorts in the empty file `scratch`. The caller may close that file."""
-    def begin_build(self, scratch: IO[bytes], lsn: int) -> Filler:
+    def begin_load(self, directory: Path) -> Filler:
+        """Prepare the load, which sorts in a temporary file in `directory`."""
+    def begin_build(self, directory: Path, lsn: int) -> Filler:
         """Prepare to build the indexes that were added up to the commit `lsn`."""
     def prefetch(self, index: int, start: bytes) -> bytes | None:
         """Read some pages of an index into the cache. Return the next call's `start`, or None at the end."""

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import AsyncIterator
+from functools import partial
 
 from aurora_mysql.catalog.duckdb_schema import quote
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.client_session import ClientSession
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.queries import query_stream
@@ -41,16 +43,16 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
                     if time_slice.is_over():
                         await time_slice.yield_now()
                     key = stored.keys.row_key(row)
-                    found = stored.get(key, tx.snapshot_lsn)
+                    found = await read_cached(engine.executor, partial(stored.get, key, tx.snapshot_lsn))
                     counts[hash(key) % _BUCKETS] += found is None or len(found)
                     if found is not None and list(found) != [row] and len(mismatches) < _MAX_REPORTED:
                         mismatches.append(key)
         finally:
             await stream.aclose()
-        async for key in _scan_keys(stored, tx.snapshot_lsn, time_slice):
+        async for key in _scan_keys(engine, stored, tx.snapshot_lsn, time_slice):
             counts[hash(key) % _BUCKETS] -= 1
         if min(counts.values(), default=0) < 0:
-            async for key in _scan_keys(stored, tx.snapshot_lsn, time_slice):
+            async for key in _scan_keys(engine, stored, tx.snapshot_lsn, time_slice):
                 is_suspect = counts[hash(key) % _BUCKETS] < 0 and len(mismatches) < _MAX_REPORTED
                 if is_suspect and await get_from_duckdb(tx, table, key) is None:
                     mismatches.append(key)
@@ -59,10 +61,12 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         await tx.rollback()
 
 
-async def _scan_keys(stored: TableRows, lsn: int, time_slice: TimeSlice) -> AsyncIterator[Key]:
+async def _scan_keys(engine: Engine, stored: TableRows, lsn: int, time_slice: TimeSlice) -> AsyncIterator[Key]:
     """Yield the table's keys in the row store, for as long as the row store can read them at `lsn`."""
     last: Key = ()
-    while rows := stored.scan(0, ((last, ()),), lsn, _BATCH_ROWS, offset=1 if last else 0):
+    while rows := await read_cached(
+        engine.executor, partial(stored.scan, 0, ((last, ()),), lsn, _BATCH_ROWS, offset=1 if last else 0)
+    ):
         for last in map(stored.keys.row_key, rows):
             yield last
         if time_slice.is_over():

@@ -14,12 +14,12 @@ from contextlib import closing
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Filler, Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
-from aurora_mysql.engine.rowstore.load_order import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.rowstore.value_sizes import estimate_text_bytes, measure_largest_row
 from aurora_mysql.engine.rowstore.workers import Workers
 
 #: A load passes this much to the store at a time.
@@ -97,7 +97,7 @@ class TableLoader:
                 if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
-            filler = await self._workers.run(self._begin_load, native)
+            filler = native.begin_load(self._file.path.parent)
             await self._workers.run_steps(self._encode(stored, store, native), filler.load)
             stored.filler = filler
             await self._workers.run(filler.finish)
@@ -105,10 +105,6 @@ class TableLoader:
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
-
-    def _begin_load(self, native: Table) -> Filler:
-        with self._file.create_scratch() as scratch:
-            return native.begin_load(scratch)
 
     async def _count_rows(self, stored: TableRows) -> None:
         """Update the table's size once DuckDB has its last bulk change."""

@@ -24,7 +24,7 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
         return store.merge(_QUIET_S)
 
     async def try_step() -> bool:
-        if (store := file.store) is None or not store.has_partitions or saver.is_held:
+        if (store := file.store) is None or not store.has_partitions or not saver.can_save:
             return False
         try:
             return await workers.run(run_step, store)

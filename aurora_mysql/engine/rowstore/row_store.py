@@ -106,13 +106,17 @@ class RowStore:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
         self._start_service(self._evict_regularly())
         self._start_service(merge_regularly(self.file, self._workers, self.saver))
+        sizes = await self._workers.run(self._workers.column_store.table_rows)
         if self._redo is not None:
             await self._open_saved(self._redo)
-        await self._measure_tables()
+        self._set_sizes(sizes)
         self.warming.update()
 
     async def _measure_tables(self) -> None:
-        self._sizes = Counter(await self._workers.run(self._workers.column_store.table_rows))
+        self._set_sizes(await self._workers.run(self._workers.column_store.table_rows))
+
+    def _set_sizes(self, sizes: dict[str, int]) -> None:
+        self._sizes = Counter(sizes)
         for table in self._get_catalog().tables_by_id.values():
             self._keep_if_large(table)
 

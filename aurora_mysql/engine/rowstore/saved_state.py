@@ -127,6 +127,10 @@ class Saver:
         self._spares_disk = True
         self._hold: _Hold | None = None
 
+    @property
+    def can_save(self) -> bool:
+        return not self.is_held and self._list_copies() is not None
+
     async def save(self, timeout_s: float, *, force: bool = False) -> None:
         """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`.
 

@@ -117,12 +117,6 @@ class StoreFile:
                 file = open(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600), "r+b")  # noqa: SIM115
             self.store = self._open(file, is_in_memory=self._is_in_memory)
 
-    def create_scratch(self) -> IO[bytes]:
-        """Return an empty temporary file for sorting. Call this on a worker thread."""
-        if self._is_in_memory:
-            return open(os.memfd_create("row-store-sort"), "r+b")
-        return tempfile.TemporaryFile(dir=self._directory)
-
     def check_room(self, size_bytes: int, written_bytes: int) -> int:
         """Return the size limit of a saved file, or raise StoreError if it won't fit. Call this on a worker thread."""
         limit_bytes = self._measure_disk_limit(written_bytes)

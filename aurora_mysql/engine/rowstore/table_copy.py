@@ -242,8 +242,7 @@ class TableCopy:
 
     def _build_steps(self, native: Table, lsn: int) -> Generator[bool, None, None]:
         self._file.update_limit(self.store)
-        with self._file.create_scratch() as scratch:
-            filler = native.begin_build(scratch, lsn)
+        filler = native.begin_build(self._file.path.parent, lsn)
         try:
             while filler.build():
                 yield True

@@ -23,6 +23,7 @@ from aurora_mysql.engine.columnstore.key_conditions import (
 from aurora_mysql.engine.columnstore.snapshot import Snapshot
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, ValueLookup
+from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.row_reads import prepare_fetch
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -163,9 +164,12 @@ async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequen
         return None
     keys = [(value,) for value in lookup.values]
     if lookup.key is table.key_index:
-        return stored.scan(0, [(key, key) for key in keys], lsn, MAX_ROWS, sort_by_key=True)
+        ranges = [(key, key) for key in keys]
+        return await read_cached(tx.engine.executor, lambda: stored.scan(0, ranges, lsn, MAX_ROWS, sort_by_key=True))
     columns = IndexColumns.of_unique(table, lookup.key)
-    return None if columns is None else ValueLookup(columns, keys).find(stored, lsn)
+    if columns is None:
+        return None
+    return await read_cached(tx.engine.executor, lambda: ValueLookup(columns, keys).find(stored, lsn))
 
 
 async def read_snapshot(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) -> Sequence[Row]:

@@ -22,6 +22,7 @@ from aurora_mysql.engine.columnstore.snapshot import (
 from aurora_mysql.engine.columnstore.statement_cache import prepare_query
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotLoadedError
+from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.query_cursor import open_cursor
 from aurora_mysql.engine.transaction.row_reads import open_table
@@ -297,7 +298,8 @@ async def find_by_columns(
     if indexed is not None and not index_may_miss:
         with suppress(NotLoadedError):
             view = await open_table(tx, table, latest=True)
-            found = None if view is None else view.rows(indexed.having(indexed.normal(values)))
+            lookup = indexed.having(indexed.normal(values))
+            found = None if view is None else await read_cached(tx.engine.executor, lambda: view.rows(lookup))
             if found is not None:
                 return list(found)
 

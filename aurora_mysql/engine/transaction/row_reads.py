@@ -16,6 +16,7 @@ from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rows.own_rows import OwnRows
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
+from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
@@ -48,7 +49,7 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
         return await read_latest(tx, keys, normal)
     stored = tx.engine.row_store.table(table.id)
     if stored is not None and stored.keys.table is table and await tx.engine.row_store.load(stored):
-        found = stored.get(normal, lsn)
+        found = await read_cached(tx.engine.executor, lambda: stored.get(normal, lsn))
         if found is not None:
             return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)
@@ -139,7 +140,7 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
     stored = get_stored(tx, table)
     if stored.readable is None:
         await tx.engine.row_store.load(stored)
-    found = stored.get(normal, NEWEST)
+    found = await read_cached(tx.engine.executor, lambda: stored.get(normal, NEWEST))
     if found is not None:
         return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)

@@ -16,6 +16,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import (
     IndexColumns,
 )
+from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import (
@@ -137,7 +138,7 @@ async def _may_be_taken(tx: Transaction, table: Table, index: Index, values: Seq
     """Return False if no committed row has any of the locked `values` in `index`."""
     stored = get_stored(tx, table)
     await tx.engine.row_store.load(stored)
-    is_taken = any_in_row_store(stored, index, values)
+    is_taken = await read_cached(tx.engine.executor, lambda: any_in_row_store(stored, index, values))
     if is_taken is not None:
         return is_taken
     if any_unapplied(await wait_for_bulk_changes(tx, table), index, values):
@@ -152,7 +153,7 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
         return () if (row := fetched[value]) is None else (row,)
     stored, columns = get_stored(tx, table), IndexColumns.of_unique(table, index)
     if columns is not None and await tx.engine.row_store.load(stored):
-        found = columns.having(value).find(stored, NEWEST)
+        found = await read_cached(tx.engine.executor, lambda: columns.having(value).find(stored, NEWEST))
         if found is not None:
             return found
     if (row := (await wait_for_bulk_changes(tx, table)).unapplied.find_unique(index.name, value)) is not None:

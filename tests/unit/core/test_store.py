@@ -14,6 +14,7 @@ from aurora_mysql.engine.rowstore.layout import _copy_buffers
 
 KINDS = ["int", "int", "text"]
 SCHEMA = KINDS, 3, [], [[(0, None)], [(1, None)], [(2, None), (1, None)]], []
+SCRATCH = tempfile.gettempdir()
 EVERYTHING = [((), ())]
 
 
@@ -28,15 +29,10 @@ def create(file, limit_bytes=1 << 30, cache_bytes=0):
     return store, store.create_table(SCHEMA)
 
 
-def begin_fill(begin, *arguments):
-    with tempfile.TemporaryFile() as scratch:
-        return begin(scratch, *arguments)
-
-
 def load(table, rows, filler=None):
     """Load all rows, or with `filler` a part of them."""
     columns = [_copy_buffers(pa.array([row[at] for row in rows]), kind) for at, kind in enumerate(KINDS)]
-    used = filler or begin_fill(table.begin_load)
+    used = filler or table.begin_load(SCRATCH)
     used.load(table.encode_for_load([(len(rows), columns)]))
     if filler is None:
         used.finish()
@@ -128,7 +124,7 @@ def test_commits_take_precedence_over_rows_that_are_loaded_later(file):
 
 def test_commits_may_change_loaded_rows_before_their_index_entries_are_written(file):
     store, table = create(file)
-    filler = begin_fill(table.begin_load)
+    filler = table.begin_load(SCRATCH)
     load(table, [(1, 10, "old"), (2, 20, "old"), (3, 30, "old")], filler)
     table.apply([(3,)], [(1, 25, "old"), (2, 20, "new"), (4, 40, "new")], 1, 0)
     store.flush(1)
@@ -216,7 +212,7 @@ def test_a_longer_index_serves_the_scans_of_one_that_is_not_built_yet(file):
     for _ in ("before the build", "after it"):
         assert list(new.scan(3, [(("a",), ("a",))], 1, 3, 1, False, False)) == rows[2:8:2]
         assert list(new.scan(3, EVERYTHING, 1, 2, 0, True, False)) == [rows[9], rows[7]]
-        filler = begin_fill(new.begin_build, 1)
+        filler = new.begin_build(SCRATCH, 1)
         assert not filler.build()
         filler.finish()
     assert read_all(new, 1, index=4) == rows and store.memtable_bytes == 0
@@ -237,14 +233,14 @@ def test_loads_and_builds_leave_no_outdated_entries(seed, file):
             table.apply([(deleted,)], [model[key] for key in keys], lsn, 0)
             store.flush(rng.randint(max(lsn - 2, 0), lsn))
 
-    filler = begin_fill(table.begin_load)
+    filler = table.begin_load(SCRATCH)
     for start in range(0, 60, 20):
         load(table, initial[start : start + 20], filler)
         commit()
     filler.finish()
     table.finish_load(lsn)
     table = table.redefine((KINDS, 3, [], [*SCHEMA[3], [(2, None)]], []), [0, 1, 2], [1, 2, None], None, lsn)
-    filler = begin_fill(table.begin_build, lsn)
+    filler = table.begin_build(SCRATCH, lsn)
     for step in (filler.build, filler.finish, lambda: store.flush(lsn)):
         commit()
         step()

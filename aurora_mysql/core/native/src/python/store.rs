@@ -1,6 +1,7 @@
 //! The row store's Python classes. Calls that write to the file release the GIL.
 
 use std::fs::File;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -85,10 +86,6 @@ fn visit_rows(kinds: &[Kind], (count, buffers): &Batch, mut visit: impl FnMut(&[
     })
 }
 
-fn open_disk(file: &Bound<PyAny>) -> PyResult<Box<File>> {
-    Ok(Box::new(File::from(duplicate_descriptor(file)?)))
-}
-
 #[pyclass(frozen)]
 pub struct SavedTable(store::save::SavedTable);
 
@@ -107,7 +104,7 @@ pub struct Store(Arc<store::Store>);
 impl Store {
     #[new]
     fn new(py: Python, file: &Bound<PyAny>, secret: Vec<u8>, cache_bytes: usize, limit_bytes: u64) -> PyResult<Self> {
-        let disk = open_disk(file)?;
+        let disk = Box::new(File::from(duplicate_descriptor(file)?));
         let store = py.detach(|| store::Store::open(disk, Secret(secret), cache_bytes, limit_bytes))?;
         store.discard_on_panic();
         Ok(Self(Arc::new(store)))
@@ -371,13 +368,12 @@ impl Table {
         Ok(Records(records))
     }
 
-    fn begin_load(&self, scratch: &Bound<PyAny>) -> PyResult<Filler> {
-        Ok(load::Filler::for_load(self.store.clone(), self.table.clone(), open_disk(scratch)?)?.into())
+    fn begin_load(&self, directory: PathBuf) -> Filler {
+        load::Filler::for_load(self.store.clone(), self.table.clone(), directory).into()
     }
 
-    fn begin_build(&self, py: Python, scratch: &Bound<PyAny>, lsn: Lsn) -> PyResult<Filler> {
-        let scratch = open_disk(scratch)?;
-        Ok(py.detach(|| load::Filler::for_build(self.store.clone(), self.table.clone(), scratch, lsn))?.into())
+    fn begin_build(&self, py: Python, directory: PathBuf, lsn: Lsn) -> PyResult<Filler> {
+        Ok(py.detach(|| load::Filler::for_build(self.store.clone(), self.table.clone(), directory, lsn))?.into())
     }
 
     fn prefetch(&self, py: Python, index: usize, start: &[u8]) -> PyResult<Option<Vec<u8>>> {

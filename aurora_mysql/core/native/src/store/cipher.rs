@@ -34,12 +34,6 @@ type KeySalt = [u8; 16];
 pub struct Secret(pub Vec<u8>);
 
 impl Secret {
-    /// Returns a random secret, for a file that no other process opens.
-    pub fn generate() -> io::Result<Self> {
-        let secret = generate::<[u8; 32]>(&SystemRandom::new()).map_err(|_| io::Error::other("no random numbers"))?;
-        Ok(Self(secret.expose().into()))
-    }
-
     fn derive(&self, purpose: &str, salt: &KeySalt) -> LessSafeKey {
         let (extracted, info) = (Salt::new(HKDF_SHA256, salt).extract(&self.0), [purpose.as_bytes()]);
         LessSafeKey::new(extracted.expand(&info, &AES_256_GCM).expect("a key is short enough for HKDF").into())

@@ -180,7 +180,7 @@ impl Process {
     }
 
     fn build(&mut self, random: &mut Random) -> Result<()> {
-        let scratch = Box::new(Simulated::new(Vec::new(), usize::MAX));
+        let scratch = std::env::temp_dir();
         let mut filler = Filler::for_build(self.store.clone(), self.table.clone(), scratch, Lsn(self.model.lsn))?;
         while filler.build()? {}
         self.commit(random)?;

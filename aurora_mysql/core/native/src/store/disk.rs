@@ -3,12 +3,10 @@
 use std::ffi::{c_int, c_uint};
 use std::fs::File;
 use std::io;
-use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
-use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// What the store needs of a file. Tests supply one that loses and tears writes.
@@ -22,11 +20,6 @@ pub trait Disk: Send + Sync + 'static {
     /// Like `read`, but returns false instead of waiting for the device.
     fn try_read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
         self.read(offset, out).map(|()| true)
-    }
-
-    /// Gives the space of bytes that won't be read again back to the file system, if that can take it.
-    fn free(&self, _range: Range<u64>) -> io::Result<()> {
-        Ok(())
     }
 
     /// Does most of the next sync's work slowly, for as long as `has_time`. This makes nothing durable.
@@ -61,14 +54,6 @@ impl Disk for File {
             Err(Errno::AGAIN | Errno::INTR) => Ok(false),
             // Some file systems, such as tmpfs, lack the flag. A real error comes up again.
             Err(_) => Disk::read(self, offset, out).map(|()| true),
-        }
-    }
-
-    fn free(&self, range: Range<u64>) -> io::Result<()> {
-        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-        match fallocate(self, flags, range.start, range.end - range.start) {
-            Err(Errno::OPNOTSUPP | Errno::NOSYS) => Ok(()),
-            freed => Ok(freed?),
         }
     }
 

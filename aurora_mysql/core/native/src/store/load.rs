@@ -1,12 +1,12 @@
 //! Fills the trees of a new table, and those of the indexes that a schema change has added. Commits continue meanwhile.
 //! It also fills the cache after a start.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use super::bloom::KeyHash;
 use super::definition::UNINDEXABLE;
-use super::disk::Disk;
 use super::entry_buffer::EntryBuffer;
 use super::record::{Record, split_entry};
 use super::sorter::{Run, Sorter};
@@ -51,7 +51,9 @@ pub struct Filler {
     table: Arc<Table>,
     rows: Pending,
     indexes: Vec<Pending>,
-    sorter: Sorter,
+    /// The sorter is created in `directory` when it is first needed.
+    sorter: Option<Sorter>,
+    directory: PathBuf,
     /// The last row that a load has written, or the next one that a build reads.
     position: Vec<u8>,
     buffers: [Vec<u8>; 2],
@@ -59,20 +61,20 @@ pub struct Filler {
 }
 
 impl Filler {
-    /// Prepares the load of a new table. `scratch` is an empty temporary file.
-    pub fn for_load(store: Arc<Store>, table: Arc<Table>, scratch: Box<dyn Disk>) -> Result<Self> {
+    /// Prepares the load of a new table.
+    pub fn for_load(store: Arc<Store>, table: Arc<Table>, directory: PathBuf) -> Self {
         let indexes = (1..table.schema().indexes.len()).map(|number| Pending { number, ..<_>::default() }).collect();
         let (rows, position, buffers, progress) = Default::default();
-        Ok(Self { store, table, rows, indexes, sorter: Sorter::new(scratch)?, position, buffers, progress })
+        Self { store, table, rows, indexes, sorter: None, directory, position, buffers, progress }
     }
 
     /// Prepares the build of the indexes that a table has got up to the commit `lsn`.
-    pub fn for_build(store: Arc<Store>, table: Arc<Table>, scratch: Box<dyn Disk>, lsn: Lsn) -> Result<Self> {
+    pub fn for_build(store: Arc<Store>, table: Arc<Table>, directory: PathBuf, lsn: Lsn) -> Result<Self> {
         // The memtable has no entries for the versions that an earlier definition wrote.
         let writing = store.write_lock.lock();
         store.flush_tables(std::slice::from_ref(&table), lsn, lsn)?;
         drop(writing);
-        let mut filler = Self::for_load(store, table, scratch)?;
+        let mut filler = Self::for_load(store, table, directory);
         filler.indexes.retain(|index| !filler.table.is_built(index.number));
         Ok(filler)
     }
@@ -144,12 +146,11 @@ impl Filler {
         if size_bytes <= MAX_BUFFERED_BYTES {
             return Ok(());
         }
-        if self.sorter.size_bytes() + size_bytes as u64 > self.store.file.limit_bytes.load(Relaxed) {
-            return Err(Error::Unstorable("it would exceed the size limit of the row store's file"));
-        }
+        let sorter = self.sorter.take().map_or_else(|| Sorter::create(&self.directory), Ok)?;
+        let sorter = self.sorter.insert(sorter);
         for pending in self.indexes.iter_mut().chain([&mut self.rows]).filter(|it| it.buffer.len() > 0) {
             self.progress.collected.fetch_add(pending.buffer.len(), Relaxed);
-            pending.runs.push(self.sorter.spill(&mut pending.buffer)?);
+            pending.runs.push(sorter.spill(&mut pending.buffer)?);
         }
         Ok(())
     }
@@ -165,12 +166,12 @@ impl Filler {
             }
             Ok(self.table.is_current())
         };
-        if runs.is_empty() {
-            buffer.sort().list_pairs().try_for_each(|(key, value)| accept(key, value).map(drop))?;
-        } else {
-            runs.push(self.sorter.spill(&mut buffer)?);
+        if let Some(sorter) = self.sorter.as_ref().filter(|_| !runs.is_empty()) {
+            runs.push(sorter.spill(&mut buffer)?);
             drop(buffer);
-            self.sorter.merge(runs, accept)?;
+            sorter.merge(runs, accept)?;
+        } else {
+            buffer.sort().list_pairs().try_for_each(|(key, value)| accept(key, value).map(drop))?;
         }
         self.write(number, &part, true)
     }

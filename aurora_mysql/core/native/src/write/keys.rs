@@ -170,7 +170,9 @@ impl<'a> Writer<'a> {
         });
         match found {
             Ok(rows) => Ok(rows),
-            Err(reason) => self.ask(("find", reason), owner, &[to_value(lookup.call), to_value(table.0)], &[values]).await,
+            Err(reason) => {
+                self.ask(("find", reason), owner, &[to_value(lookup.call), to_value(table.0)], &[values]).await
+            }
         }
     }
 

@@ -21,7 +21,7 @@ from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, ope
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.layout import select_column
-from aurora_mysql.engine.rowstore.load_order import measure_long_strings
+from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
 from aurora_mysql.errors import MySQLError

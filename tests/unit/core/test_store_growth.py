@@ -1,0 +1,71 @@
+"""Test the store's space and page reads with random text keys, after a load and after bulk writes."""
+
+import random
+import tempfile
+import uuid
+
+import pyarrow as pa
+import pytest
+
+from aurora_mysql.core._native import Records, Store, UnstorableError
+from aurora_mysql.engine.ordering import load_collation
+from aurora_mysql.engine.rowstore.layout import _copy_buffers
+
+COLLATION = load_collation("utf8mb4_0900_ai_ci")
+KINDS = ["text", "int", "text", "text"]
+SCHEMA = KINDS, 3, [(0, COLLATION)], [[(3, None)], [(0, COLLATION)], [(1, None), (0, COLLATION)]], []
+PARTS, PART_ROWS = 6, 20_000
+
+
+@pytest.fixture(scope="module")
+def parts():
+    rng = random.Random(1)
+    keys = [[str(uuid.UUID(int=rng.getrandbits(128))) for _ in range(PART_ROWS)] for _ in range(PARTS)]
+    return [[(key.upper(), rng.randrange(1000), "x" * 160, key) for key in part] for part in keys]
+
+
+@pytest.fixture
+def store(tmp_path):
+    with tempfile.TemporaryFile(dir=tmp_path) as file:
+        return Store(file, b"", 16 << 20, 1 << 30)
+
+
+def load(table, parts, directory):
+    filler = table.begin_load(directory)
+    for rows in parts:
+        columns = [_copy_buffers(pa.array([row[at] for row in rows]), kind) for at, kind in enumerate(KINDS)]
+        filler.load(table.encode_for_load([(len(rows), columns)]))
+    filler.finish()
+    table.finish_load(0)
+
+
+def assert_searchable(table, parts):
+    expected = sorted(row[:3] for rows in parts for row in rows if row[1] == 7)
+    assert list(table.scan(2, [((7,), (7,))], PARTS, 9999, 0, True, False)) == expected[::-1]
+    assert [table.get((row[0].lower(),), PARTS)[0] for row in expected] == expected
+
+
+def test_a_load_sorts_its_rows_and_stores_them_compactly(store, parts, tmp_path):
+    table = store.create_table(SCHEMA)
+    load(table, parts, tmp_path)
+    assert store.pages_read < PARTS * PART_ROWS // 8 and store.file_bytes < 450 * PARTS * PART_ROWS
+    assert_searchable(table, parts)
+
+
+def test_a_load_finds_a_duplicate_in_another_sorted_run(store, parts, tmp_path):
+    with pytest.raises(UnstorableError, match="same primary key"):
+        load(store.create_table(SCHEMA), [*parts, parts[0][:1]], tmp_path)
+
+
+def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, parts, tmp_path):
+    table, records = store.create_table(SCHEMA), Records()
+    load(table, [], tmp_path)
+    for lsn, rows in enumerate(parts, 1):
+        table.expect_bulk_rows(len(rows))
+        table.collect(records, (), rows, [])
+        table.ingest(records, lsn, lsn)
+    assert store.has_partitions and not store.merge(quiet_s=3600)
+    assert_searchable(table, parts)
+    while store.merge(quiet_s=0):
+        assert_searchable(table, parts)
+    assert not store.has_partitions and store.file_bytes < 650 * PARTS * PART_ROWS
