@@ -136,7 +136,7 @@ class ColumnStore:
         for step in bootstrap:
             step(connection)
         connection.execute("SET enable_external_access = false")
-        connection.execute("SET allowed_configs = ['memory_limit', 'max_vacuum_tasks']")
+        connection.execute("SET allowed_configs = ['memory_limit', 'max_vacuum_tasks', 'storage_block_prefetch']")
         connection.execute("SET lock_configuration = true")
         #: A cursor outside ``vol``. Inside it, each query would count as a commit newer than all open transactions.
         self._stats_cursor = connection.cursor()
@@ -146,6 +146,7 @@ class ColumnStore:
         #: Borrow time of each cursor by its `id`, oldest first.
         self._borrowed: dict[int, float] = {}
         self._slots: dict[int, ArrowSlots] = {}
+        self.choose_prefetch(has_lookups=False)
 
     @property
     def root(self) -> duckdb.DuckDBPyConnection:
@@ -154,6 +155,14 @@ class ColumnStore:
 
     def _execute_cached(self, sql: str, parameters: Sequence[object]) -> duckdb.DuckDBPyConnection:
         return self._root.execute(parse_cached(self._root, sql), parameters)
+
+    def choose_prefetch(self, *, has_lookups: bool) -> None:
+        """Let DuckDB prefetch whole row groups only for scans that wait for the chunk store.
+
+        It takes our file system for a remote one, and prefetching makes a selective read of local blocks much slower.
+        """
+        mode = "NEVER" if has_lookups or self.file.is_complete else "REMOTE_ONLY"
+        self.memory.run_repeatable(lambda: self._stats_cursor.execute(f"SET storage_block_prefetch = '{mode}'"))
 
     def roll_back(self) -> None:
         """End the applier's transaction, if it has one. A failed BEGIN may leave one, and a failed COMMIT does not."""

@@ -86,6 +86,7 @@ class SortedKeys:
                 self._failed.add(key)
             else:
                 self.indexes[key] = _Index(table, name, lsn, end, bits, time.monotonic(), time.monotonic())
+                self._store.choose_prefetch(has_lookups=True)
         self.slow_scans.pop(key, None)
 
     def _find_end(self, table: Table) -> int:
@@ -106,6 +107,7 @@ class SortedKeys:
                     continue
             del self.indexes[key]
             self._store.root.execute(f"DROP TABLE {index.name}")
+        self._store.choose_prefetch(has_lookups=bool(self.indexes))
 
     def fetch(
         self,
