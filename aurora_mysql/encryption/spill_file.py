@@ -55,7 +55,7 @@ class SpillFile:
                 if self._memory_bytes + len(block) > memory_bytes() // _FALLBACK_MEMORY_DIVISOR:
                     raise
                 if not self._has_warned:
-                    log.warning("a large commit stays in memory, because it can't be written to disk: %s", str(error))
+                    log.warning("temporary data stays in memory, because the disk refuses it: %s", str(error))
                     self._has_warned = True
         self._memory_bytes += len(block)
         return lambda: block

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
@@ -17,6 +18,7 @@ from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, decode_day_number
+from aurora_mysql.encryption.spill_file import ReadBlock, SpillFile
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
@@ -24,8 +26,8 @@ from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
-from aurora_mysql.errors import MySQLError
-from aurora_mysql.redo.column_rows import ColumnRows
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.redo.column_rows import ColumnRows, pack_arrow, unpack_arrow
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.util.system_memory import memory_bytes
@@ -143,10 +145,28 @@ class TableScan:
         self.lsn = snapshot.base_lsn
         self._readers = ExitStack()
         self._reader: Iterator[pa.RecordBatch] | None = None
+        self._sorted: deque[ReadBlock] | None = None
 
     async def read(self) -> pa.Table | None:
         """Return the next batch, or None at the end."""
-        return await run_on_column_store(self._run, self._read, self._snapshot.cursor)
+        if (blocks := self._sorted) is not None:
+            return await asyncio.to_thread(lambda: unpack_arrow(blocks.popleft()()).table) if blocks else None
+        batch = await run_on_column_store(self._run, self._read, self._snapshot.cursor)
+        if self._is_ordered and batch is not None:
+            # An open sort would keep most of DuckDB's memory, and the applier would exceed the limit for the copy.
+            spill, self._sorted = partial(self._spill, SpillFile(self._run.engine.directory, BATCH_BYTES)), deque()
+            while (block := await run_on_column_store(self._run, spill, self._snapshot.cursor)) is not None:
+                self._sorted.append(block)
+        return batch
+
+    def _spill(self, file: SpillFile, cursor: duckdb.DuckDBPyConnection) -> ReadBlock | None:
+        if (batch := self._read(cursor)) is None:
+            self._readers.close()
+            return None
+        try:
+            return file.append(pack_arrow(ColumnRows(batch)))
+        except OSError as error:
+            raise mysql_error(1114, self._table.name) from error
 
     def _read(self, cursor: duckdb.DuckDBPyConnection) -> pa.Table | None:
         table, parts, rows, size_bytes = self._table, [], 0, 0
