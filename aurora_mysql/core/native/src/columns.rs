@@ -1,7 +1,8 @@
-//! Reads and builds the buffers of Arrow arrays, in which rows come from DuckDB and bulk writes, and go to DuckDB.
+//! Reads and builds the buffers of Arrow arrays, in which rows come from DuckDB, and go to DuckDB.
 
+use crate::exec::decimal::Decimal;
 use crate::key::with_canonical;
-use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value};
+use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, is_utf8};
 
 /// `SCALE` in `catalog/values/wide_decimal.py`.
 pub const WIDE_SCALE: usize = 30;
@@ -76,6 +77,7 @@ impl ArrayBuilder {
     }
 
     /// Appends a value. Returns `None` if it doesn't fit the type.
+    #[inline(always)]
     pub fn push(&mut self, value: Value) -> Option<()> {
         if value.is_null() {
             self.validity[self.rows / 8] &= !(1 << (self.rows % 8));
@@ -83,6 +85,7 @@ impl ArrayBuilder {
         self.rows += 1;
         let to_int = || match value {
             Value::Null => Some(0),
+            Value::Int(number) => Some(number),
             _ => with_canonical(value, |value| if let Value::Int(number) = value { Some(number) } else { None }),
         };
         match (self.kind, value) {
@@ -92,14 +95,14 @@ impl ArrayBuilder {
             (ArrowType::Double, _) => self.fixed.extend(to_float(value)?.to_ne_bytes()),
             (ArrowType::String | ArrowType::Binary | ArrowType::Bignum, Value::Null) => self.push_string(b"")?,
             (ArrowType::String, Value::Text(data) | Value::Bytes(data)) => {
-                self.push_string(str::from_utf8(data).ok()?.as_bytes())?;
+                self.push_string(is_utf8(data).then_some(data)?)?;
             }
             (ArrowType::Binary, Value::Text(data) | Value::Bytes(data)) => self.push_string(data)?,
             (ArrowType::Bignum, _) => self.push_string(scale_digits(value, WIDE_SCALE)?.as_bytes())?,
             (ArrowType::Decimal(..), Value::Null) => self.fixed.extend([0; 16]),
             (ArrowType::Decimal(precision, scale), _) => {
-                let digits = scale_digits(value, scale).filter(|all| all.trim_start_matches('-').len() <= precision)?;
-                self.fixed.extend(digits.parse::<i128>().ok()?.to_ne_bytes());
+                let units = scale_units(value, scale).filter(|it| it.unsigned_abs() < 10u128.pow(precision as u32))?;
+                self.fixed.extend(units.to_ne_bytes());
             }
             (ArrowType::Date, Value::Null) => self.fixed.extend([0; 4]),
             (ArrowType::Date, Value::Date(days)) => self.push_day(days)?,
@@ -126,6 +129,14 @@ impl ArrayBuilder {
     fn push_time(&mut self, time_us: i64) {
         self.has_irregular_dates |= time_us / DAY_US > *CALENDAR_DAYS.end();
         self.fixed.extend(time_us.to_ne_bytes());
+    }
+}
+
+/// Returns the number that `scale_digits` prints. Only one with over 38 written digits is printed first.
+fn scale_units(value: Value, scale: usize) -> Option<i128> {
+    match Decimal::from_value(value).filter(|_| !matches!(value, Value::Text(_))) {
+        Some(number) => Some(number.rescale(scale as u32)?.units),
+        None => scale_digits(value, scale)?.parse().ok(),
     }
 }
 

@@ -26,6 +26,7 @@ pub enum Token<'a> {
 
 impl Token<'_> {
     /// Appends the token in its shortest form.
+    #[inline(always)]
     pub fn write(self, out: &mut Vec<u8>) -> Parsed<()> {
         let fit = |length: usize| u32::try_from(length).map_err(|_| Malformed("a value is longer than 4 GiB"));
         let is_written = match self {
@@ -77,6 +78,7 @@ impl<'a> Reader<'a> {
         self.take(length as usize)
     }
 
+    #[inline(always)]
     pub fn read(&mut self) -> Parsed<Token<'a>> {
         let byte = self.take_byte()?;
         // Each family of markers is numbered by the size of its field: 1, 2, 4 and so on.

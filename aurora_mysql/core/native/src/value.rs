@@ -83,6 +83,7 @@ impl Value<'_> {
     }
 
     /// Appends the value to an encoded row.
+    #[inline(always)]
     pub fn write(self, row: &mut Vec<u8>) {
         let (tag, number, data): (u8, i128, &[u8]) = match self {
             Self::Null => (0, 0, &[]),
@@ -95,15 +96,25 @@ impl Value<'_> {
             Self::Bytes(data) => (7, data.len() as i128, data),
             Self::Decimal(data) => (8, data.len() as i128, data),
         };
-        row.push(tag);
-        let mut zigzag = ((number << 1) ^ (number >> 127)) as u128;
-        while zigzag >= 0x80 {
-            row.push(zigzag as u8 | 0x80);
-            zigzag >>= 7;
+        let zigzag = ((number << 1) ^ (number >> 127)) as u128;
+        if zigzag < 0x80 {
+            row.extend_from_slice(&[tag, zigzag as u8]);
+        } else {
+            write_long_header(tag, zigzag, row);
         }
-        row.push(zigzag as u8);
-        row.extend_from_slice(data);
+        if !data.is_empty() {
+            row.extend_from_slice(data);
+        }
     }
+}
+
+fn write_long_header(tag: u8, mut zigzag: u128, row: &mut Vec<u8>) {
+    row.push(tag);
+    while zigzag >= 0x80 {
+        row.push(zigzag as u8 | 0x80);
+        zigzag >>= 7;
+    }
+    row.push(zigzag as u8);
 }
 
 pub fn encode_values(values: &[Value]) -> Vec<u8> {
@@ -116,28 +127,36 @@ pub fn encode_values(values: &[Value]) -> Vec<u8> {
 pub struct Values<'a>(pub &'a [u8]);
 
 impl<'a> Values<'a> {
+    #[inline(always)]
     fn take(&mut self, length: usize) -> &'a [u8] {
         let (data, rest) = self.0.split_at(length);
         self.0 = rest;
         data
+    }
+
+    /// Reads a number in groups of seven bits. The first nine groups need no arithmetic of 128 bits.
+    #[inline(always)]
+    fn take_zigzag(&mut self) -> u128 {
+        let mut low = 0;
+        for group in 0..9 {
+            let byte = self.take(1)[0];
+            low |= u64::from(byte & 0x7f) << (7 * group);
+            if byte < 0x80 {
+                return low.into();
+            }
+        }
+        let length = self.0.iter().take_while(|&&byte| byte >= 0x80).count() + 1;
+        self.take(length).iter().rfold(0, |high, byte| high << 7 | u128::from(byte & 0x7f)) << 63 | u128::from(low)
     }
 }
 
 impl<'a> Iterator for Values<'a> {
     type Item = Value<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Value<'a>> {
         let tag = *self.0.split_off_first()?;
-        let (mut zigzag, mut shift) = (0u128, 0);
-        loop {
-            let byte = self.take(1)[0];
-            zigzag |= u128::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                break;
-            }
-            shift += 7;
-        }
+        let zigzag = self.take_zigzag();
         let number = (zigzag >> 1) as i128 ^ -((zigzag & 1) as i128);
         Some(match tag {
             0 => Value::Null,
@@ -152,6 +171,12 @@ impl<'a> Iterator for Values<'a> {
             _ => unreachable!("a row has the unknown tag {tag}"),
         })
     }
+}
+
+/// Returns whether `data` is UTF-8. Most values are short and ASCII, for which the general check is slow.
+#[inline]
+pub fn is_utf8(data: &[u8]) -> bool {
+    data.is_ascii() || str::from_utf8(data).is_ok()
 }
 
 /// Returns false for the day numbers that stand for zero dates.

@@ -278,7 +278,7 @@ impl RowWriter {
     }
 
     fn expect_empty_table(&mut self) {
-        self.progress.has_empty_table = true;
+        self.progress.last_committed_key = Some(Vec::new());
     }
 
     fn summarize_insert(&self, has_several_rows: bool, warnings: u64, function_id: i128) -> (u64, u64, String) {

@@ -1,7 +1,7 @@
 //! Converts values to and from their form in redo records (docs/formats.md, "Values").
 
 use crate::msgpack::{Malformed, Parsed, Token};
-use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_ORDINAL, Value, is_calendar_day, join_zero_date, split_day};
+use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_ORDINAL, Value, is_calendar_day, is_utf8, join_zero_date, split_day};
 
 const DECIMAL: i8 = 16;
 const DATE: i8 = 17;
@@ -13,6 +13,7 @@ const SECOND_US: i64 = 1_000_000;
 const MAX_EXPONENT: i64 = 400;
 const INVALID: Malformed = Malformed("a value is invalid");
 
+#[inline(always)]
 pub fn pack(value: Value, out: &mut Vec<u8>) -> Parsed<()> {
     match value {
         Value::Null => Token::Nil.write(out),
@@ -44,6 +45,7 @@ fn pack_zero_date(days: i64, clock_us: i64, out: &mut Vec<u8>) -> Parsed<()> {
 }
 
 /// Appends the value of a token to an encoded row.
+#[inline(always)]
 pub fn unpack(token: Token, row: &mut Vec<u8>) -> Parsed<()> {
     let value = match token {
         Token::Nil => Value::Null,
@@ -114,7 +116,7 @@ fn split_decimal(text: &[u8]) -> Parsed<(&[u8], &[u8], &[u8])> {
 }
 
 fn check_text(data: &[u8]) -> Parsed<&[u8]> {
-    str::from_utf8(data).map(str::as_bytes).map_err(|_| Malformed("a string is not UTF-8"))
+    is_utf8(data).then_some(data).ok_or(Malformed("a string is not UTF-8"))
 }
 
 fn to_array<const N: usize>(data: &[u8]) -> Parsed<[u8; N]> {

@@ -13,7 +13,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 
 /// The redo and the tables may be on the same disk, so a twentieth of it stays free, but no more than this.
-const MAX_RESERVE_BYTES: u64 = 2 << 30;
+const MAX_RESERVE_BYTES: u64 = 1 << 30;
 const BYTES_PER_SPACE_CHECK: u64 = 4 << 20;
 
 pub struct SpillFile {

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use crate::literals::parse;
 use crate::rows::{RowSet, RowSetBuilder};
-use crate::value::Value;
+use crate::value::{Value, is_utf8};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum CellKind {
@@ -69,9 +69,7 @@ impl TextRows {
                         parse::<i64>(data).map_or(Value::Decimal(data), |it| Value::Int(it.into()))
                     }
                     (CellKind::Decimal, data) => Value::Decimal(data),
-                    (CellKind::Text, data) if !field.is_binary && (data.is_ascii() || str::from_utf8(data).is_ok()) => {
-                        Value::Text(data)
-                    }
+                    (CellKind::Text, data) if !field.is_binary && is_utf8(data) => Value::Text(data),
                     (_, data) => Value::Bytes(data),
                 };
                 value.write(&mut encoded.data);

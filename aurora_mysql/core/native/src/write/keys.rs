@@ -24,6 +24,9 @@ use crate::transaction::key_changes::KeyChange;
 use crate::transaction::write_set::RowChange;
 use crate::value::{Value, encode_values};
 
+/// After this many rows, a statement looks up the table's last key to save later lookups.
+const MIN_LOADED_ROWS: u64 = 16;
+
 /// The locks on a row's new values that the transaction didn't have before.
 pub type Claims = Vec<Name>;
 
@@ -176,13 +179,29 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Returns true if a key is known to be beyond those of the committed rows, as the keys of a dump are.
+    fn follows_committed_keys(&mut self, index: &Index, key: &[u8]) -> bool {
+        if self.progress.last_committed_key.is_none()
+            && self.progress.rows > MIN_LOADED_ROWS
+            && self.context.has_whole_table(index.table)
+            && let Ok(snapshot) = self.context.read_latest(index.table)
+        {
+            let mut execution = Execution { state: &mut self.state, flags: self.context.flags, context: None };
+            let last = execution.fetch(&snapshot, index, &KeyRange::Between(Vec::new(), vec![key::END]), 1, true);
+            let last = last.map_or(&[key::END][..], |rows| rows.first().map_or(&[], |row| row.key));
+            self.progress.last_committed_key = Some(last.to_vec());
+        }
+        self.progress.last_committed_key.as_deref().is_some_and(|last| last < key)
+    }
+
     /// Returns the newest row with a normalized primary key.
     pub(super) async fn find_by_key(&mut self, identity: &Identity, key: Row<'a>) -> Outcome<Option<Row<'a>>> {
-        if self.progress.has_empty_table && identity.id == self.table.identity.id {
-            return Ok(self.find_own(&encode_identity(identity, key))?.flatten());
-        }
         let index = Index { table: identity.id, number: 0, parts: Vec::new(), is_whole_key: true };
-        let rows = match self.fetch(&index, &KeyRange::Point(encode_identity(identity, key))) {
+        let stored_key = encode_identity(identity, key);
+        if identity.id == self.table.identity.id && self.follows_committed_keys(&index, &stored_key) {
+            return Ok(self.find_own(&stored_key)?.flatten());
+        }
+        let rows = match self.fetch(&index, &KeyRange::Point(stored_key)) {
             Ok(rows) => rows,
             Err(reason) => self.ask(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key]).await?,
         };

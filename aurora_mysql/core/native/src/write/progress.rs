@@ -31,8 +31,8 @@ pub struct Progress {
     pub(super) visited: HashSet<Vec<u8>>,
     /// The tables that are known to have no two rows with one key.
     pub(super) without_duplicates: Vec<TableId>,
-    /// The statement's table is a temporary one without committed rows.
-    pub has_empty_table: bool,
+    /// No committed row of the statement's table has a greater key. Known only while nobody else can add one.
+    pub last_committed_key: Option<Vec<u8>>,
     pub(super) hidden_keys: Range<i128>,
     pub(super) conversions: ConversionCache,
     /// The session records no further notes, so a value whose only effect is a note doesn't need Python.

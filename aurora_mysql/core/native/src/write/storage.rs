@@ -10,7 +10,7 @@ use crate::exec::functions::strings::count_chars;
 use crate::exec::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
 use crate::geometry;
 use crate::inverted::elements::ElementType;
-use crate::value::{DAY_US, Value};
+use crate::value::{DAY_US, Value, is_utf8};
 
 #[derive(Deserialize)]
 pub enum Storage {
@@ -111,6 +111,12 @@ impl Storage {
             {
                 Some(Value::Decimal(text))
             }
+            (&Self::Int { min, max }, Value::Text(text @ [_, ..]))
+                if text.len() < 19 && text.iter().all(u8::is_ascii_digit) =>
+            {
+                let number = text.iter().fold(0, |number, digit| 10 * number + u64::from(digit - b'0')).into();
+                (min..=max).contains(&number).then_some(Value::Int(number))
+            }
             (&Self::Int { min, max }, _) => {
                 let number = Decimal::from_value(value)?.rescale(0)?.units;
                 (min..=max).contains(&number).then_some(Value::Int(number))
@@ -130,8 +136,7 @@ impl Storage {
             (&Self::Text { max_length, counts_chars, trims, max_byte }, Value::Text(text)) => {
                 let text = if trims { trim_spaces(text) } else { text };
                 let fits = text.len() <= max_length || (counts_chars && count_chars(text) <= max_length);
-                (fits && has_only_bytes_up_to(text, max_byte) && (text.is_ascii() || str::from_utf8(text).is_ok()))
-                    .then_some(Value::Text(text))
+                (fits && has_only_bytes_up_to(text, max_byte) && is_utf8(text)).then_some(Value::Text(text))
             }
             (Self::Bytes { .. }, Value::Text(text)) if str::from_utf8(text).is_err() => None,
             (&Self::Bytes { min_length, max_length }, Value::Text(data) | Value::Bytes(data)) => {

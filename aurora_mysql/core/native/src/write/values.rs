@@ -46,6 +46,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Returns the stored form of a value, unless Python is needed. NULL stays NULL.
+    #[inline(always)]
     pub(super) fn convert(
         &self,
         table: &Table,
