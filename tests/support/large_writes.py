@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from aurora_mysql.engine import state
+from aurora_mysql.engine import options
 from aurora_mysql.engine.rows import large_overlay
 from aurora_mysql.engine.transaction import write_input
 from aurora_mysql.redo import spilled_changes
@@ -33,7 +33,7 @@ def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 
 
     monkeypatch.setattr(requests.RowWriter, "run", count_run)
     monkeypatch.setattr(requests, "spill_rows", count_spill)
-    monkeypatch.setattr(state, "_UNCOMMITTED_MEMORY_DIVISOR", state.memory_bytes() // (250 * batch_rows))
+    monkeypatch.setattr(options, "_DEFAULT_UNCOMMITTED_BYTES", 250 * batch_rows)
     monkeypatch.setattr(write_input, "SPOOL_BYTES", 50 * batch_rows)
     monkeypatch.setattr(spilled_changes, "MEMORY_BYTES", 0)
     monkeypatch.setattr(large_overlay, "MEMORY_BYTES", 0)

@@ -10,6 +10,7 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
+from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import escalate_locks, require_in_row_store, spill_rows
 from aurora_mysql.engine.transaction.locking import check_writer, wait_for_lock
@@ -170,6 +171,9 @@ class RowWriter:
     async def _on_pause(self, _: TableWriter) -> None:
         await self._time_slice.yield_now()
         await escalate_locks(self.tx, *self.writer.related.values())
+
+    async def _on_fetch_pages(self, _: TableWriter, pages: _native.MissedPages) -> None:
+        await fetch_pages(self.tx.engine.executor, pages)
 
     async def _on_spill(self, _: TableWriter) -> None:
         await spill_rows(self.tx)

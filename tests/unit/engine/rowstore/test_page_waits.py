@@ -5,6 +5,7 @@ import hashlib
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import AsyncMock
 
 import pymysql
 import pytest
@@ -13,6 +14,7 @@ from aurora_mysql.core._native import MissedPages, Store, call_without_waiting
 from aurora_mysql.engine.rowstore import store_file
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.sql.lower.rows import attempt
+from aurora_mysql.sql.statements.row_writer import requests
 from tests.support.local_server import query, run_local_server
 from tests.support.native_server import THREADS, count_native, use_core_at_once
 
@@ -89,13 +91,15 @@ def test_the_core_repeats_a_statement_after_its_pages_have_arrived(cold, thread,
         assert count_native(server) == before + 2
 
 
-def test_an_uncached_duplicate_is_found(cold):
-    server, evict = cold
+def test_an_uncached_duplicate_is_found(cold, monkeypatch):
+    (server, evict), fetch = cold, AsyncMock(wraps=requests.fetch_pages)
+    monkeypatch.setattr(requests, "fetch_pages", fetch)
     with server.connect() as client:
         for values in (f"('{KEYS[900].upper()}', -1)", "('new', 900)"):
             evict()
             with pytest.raises(pymysql.IntegrityError):
                 query(client, f"INSERT INTO t (id, n) VALUES {values}")
+    assert fetch.await_count
 
 
 def test_other_sessions_commit_while_one_waits_for_a_page(cold, monkeypatch):

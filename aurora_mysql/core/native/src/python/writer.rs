@@ -10,6 +10,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyFloat, PyInt, PyList, PyString, PyTuple};
 
 use super::convert::{encode_row, encode_value, to_object, to_tuple};
+use super::page_waits::MissedPages;
 use super::paused_operation::PausedOperation;
 use super::plan::{Program, to_value_error};
 use super::quarantine::make_panic_error;
@@ -18,13 +19,14 @@ use super::transaction::{Transaction, make_spill_error};
 use crate::context::{Declined, SessionFlags, Written};
 use crate::rows::RowSet;
 use crate::session::Core;
+use crate::store::page_waits::without_waiting;
 use crate::transaction::Handle;
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
 use crate::write::description::{Plan, Table};
 use crate::write::operation::Operation;
 use crate::write::progress::{Progress, describe_update};
-use crate::write::{Answer, Exchange, Input, Mark, Outcome, Stop, Writer};
+use crate::write::{Answer, Exchange, FETCH_PAGES, Input, Mark, Outcome, Stop, Writer};
 
 fn unwrap_programs(programs: Vec<Bound<Program>>) -> Vec<Arc<crate::exec::machine::Program>> {
     programs.iter().map(|program| program.get().0.clone()).collect()
@@ -186,7 +188,8 @@ impl RowWriter {
     fn poll<'py>(&mut self, py: Python<'py>, answer: Option<Answer>) -> PyResult<Bound<'py, PyAny>> {
         let slot = self.running.get_mut().unwrap();
         let running = slot.as_mut().ok_or_else(|| PyRuntimeError::new_err("no operation is running"))?;
-        let step = if self.releases_gil { py.detach(|| running.resume(answer)) } else { running.resume(answer) };
+        let resume = || without_waiting(|| running.resume(answer));
+        let (step, missed) = if self.releases_gil { py.detach(resume) } else { resume() };
         if let Poll::Ready((progress, outcome)) = step {
             (self.progress, *slot) = (progress, None);
             self.progress.spill_error.take().map_or(Ok(()), |error| Err(make_spill_error(error)))?;
@@ -202,6 +205,9 @@ impl RowWriter {
         }
         let request = running.take_request().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
         self.releases_gil = request.name == "pause";
+        if request.name == FETCH_PAGES {
+            return (request.name, request.table, [missed.map(MissedPages)]).into_bound_py_any(py);
+        }
         let values = Values(&request.values).map(|value| to_object(py, value));
         let rows = request.rows.iter().map(|row| to_tuple(py, Values(row)).map(Bound::into_any));
         (request.name, request.table, values.chain(rows).collect::<PyResult<Vec<_>>>()?).into_bound_py_any(py)

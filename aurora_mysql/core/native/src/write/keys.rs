@@ -5,7 +5,7 @@
 use bumpalo::Bump;
 
 use super::description::{Identity, Key, Lookup, Table, Unique};
-use super::{Outcome, Stop, Writer, to_value};
+use super::{FETCH_PAGES, Outcome, Stop, Writer, to_value};
 use crate::context::{Attempt, Declined};
 use crate::exec::machine::{Execution, State};
 use crate::exec::plan::Index;
@@ -165,23 +165,33 @@ impl<'a> Writer<'a> {
         while lookup.index.as_ref().is_some_and(|index| !self.try_index_own_rows(owner, index)) {
             self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
         }
-        (self.state.program, self.state.max_work) = (&owner.keys, usize::MAX);
-        let found = lookup.index.as_ref().ok_or(Declined::Index).and_then(|index| {
-            let normalized = index.parts.iter().zip(values).map(|(part, &value)| self.state.normalize(part, value));
-            let range = make_prefix_range(index, &normalized.collect::<Attempt<Vec<_>>>()?)?;
-            self.fetch(index, &range)
-        });
-        match found {
-            Ok(rows) => Ok(rows),
-            Err(reason) => {
-                self.ask(("find", reason), owner, &[to_value(lookup.call), to_value(table.0)], &[values]).await
+        loop {
+            (self.state.program, self.state.max_work) = (&owner.keys, usize::MAX);
+            let found = lookup.index.as_ref().ok_or(Declined::Index).and_then(|index| {
+                let normalized = index.parts.iter().zip(values).map(|(part, &value)| self.state.normalize(part, value));
+                let range = make_prefix_range(index, &normalized.collect::<Attempt<Vec<_>>>()?)?;
+                self.fetch(index, &range)
+            });
+            match found {
+                Ok(rows) => return Ok(rows),
+                Err(Declined::PageWait) => self.wait_for_pages().await?,
+                Err(reason) => {
+                    let place = [to_value(lookup.call), to_value(table.0)];
+                    return self.ask(("find", reason), owner, &place, &[values]).await;
+                }
             }
         }
+    }
+
+    /// Has a worker thread read the pages that the last `fetch` has missed.
+    async fn wait_for_pages(&mut self) -> Outcome {
+        self.ask((FETCH_PAGES, Declined::PageWait), self.table, &[], &[]).await.map(drop)
     }
 
     /// Returns true if a key is known to be beyond those of the committed rows, as the keys of a dump are.
     fn follows_committed_keys(&mut self, index: &Index, key: &[u8]) -> bool {
         if self.progress.last_committed_key.is_none()
+            && self.exchange.is_some()
             && self.progress.rows > MIN_LOADED_ROWS
             && self.context.has_whole_table(index.table)
             && let Ok(snapshot) = self.context.read_latest(index.table)
@@ -201,9 +211,15 @@ impl<'a> Writer<'a> {
         if identity.id == self.table.identity.id && self.follows_committed_keys(&index, &stored_key) {
             return Ok(self.find_own(&stored_key)?.flatten());
         }
-        let rows = match self.fetch(&index, &KeyRange::Point(stored_key)) {
-            Ok(rows) => rows,
-            Err(reason) => self.ask(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key]).await?,
+        let range = KeyRange::Point(stored_key);
+        let rows = loop {
+            match self.fetch(&index, &range) {
+                Ok(rows) => break rows,
+                Err(Declined::PageWait) => self.wait_for_pages().await?,
+                Err(reason) => {
+                    break self.ask(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key]).await?;
+                }
+            }
         };
         Ok(rows.first().copied())
     }

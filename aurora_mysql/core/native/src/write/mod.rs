@@ -34,6 +34,8 @@ use description::{Event, Plan, Table, Timing};
 use progress::Progress;
 
 const ROW_WORK: usize = 150;
+/// The request whose argument is the pages that the operation has missed.
+pub const FETCH_PAGES: &str = "fetch_pages";
 
 /// Why the writer doesn't go on with a row.
 pub enum Stop {
