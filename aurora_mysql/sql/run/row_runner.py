@@ -27,6 +27,8 @@ from aurora_mysql.sql.result import Value
 
 #: DuckDB scans a larger table faster.
 MAX_SCANNED_ROWS = 3000
+#: DuckDB needs about this much memory to sort a typical row.
+_SORTED_ROW_BYTES = 512
 #: A query with an inverted index may do this much work, which is enough for about 100,000 short rows.
 _MAX_TERM_WORK = 30_000_000
 
@@ -102,8 +104,9 @@ async def start_run(
         note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
         return None
     views: list[TableView | None] = []
+    may_scan = encoder is not None and _is_large_dump(program, tx)
     for use in program.tables:
-        views.append(await open_for_program(tx, use, latest=latest))
+        views.append(await open_for_program(tx, use, latest=latest, may_scan=may_scan))
         if views[-1] is None and (latest or not use.is_fetched):
             return None
     # DuckDB may have to finish a stream, so both executors must use the statement's time.
@@ -119,6 +122,15 @@ async def start_run(
     elif has_terms:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
     return RowRun(program, attempt, tx, stored_tables=stored_tables)
+
+
+def _is_large_dump(program: RowProgram, tx: Transaction) -> bool:
+    """Return True if the row store has a query's rows in order, and DuckDB would have to sort them on disk."""
+    if not program.is_dump or len(program.tables) != 1:
+        return False
+    stored = tx.engine.row_store.table(program.tables[0].table.id)
+    rows = 0 if stored is None or stored.copy is None else stored.copy.rows
+    return rows * _SORTED_ROW_BYTES > tx.engine.options.memory_limit_bytes
 
 
 async def try_run(
@@ -178,8 +190,9 @@ async def predict_duckdb_reason(
     """Return why DuckDB would run a query now, as far as that is known without running it."""
     if program is None:
         return DuckDbReason.QUERY_FORM if ctx.settings.aurora_memory_plans else DuckDbReason.SESSION_STATE
+    may_scan = _is_large_dump(program, tx)
     for use in program.tables:
-        if await open_for_program(tx, use, latest=True) is None and not use.is_fetched:
+        if await open_for_program(tx, use, latest=True, may_scan=may_scan) is None and not use.is_fetched:
             return DuckDbReason.FULL_SCAN if use.is_scanned else DuckDbReason.NOT_IN_ROW_STORE
     return None
 

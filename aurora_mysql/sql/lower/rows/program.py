@@ -58,6 +58,7 @@ class RowProgram:
         needs_python: every execution requests more than a pure function, so the core can't run the program alone.
         text_results: the positions of a query's strings, which may be formatted DECIMALs.
         is_repeatable: DuckDB returns the same rows in the same order, so rows can be sent before the program halts.
+        is_dump: it returns columns of all rows of one table, in the order in which it reads them.
     """
 
     native: _native.Program
@@ -67,6 +68,7 @@ class RowProgram:
     size_bytes: int
     text_results: frozenset[int] = frozenset()
     is_repeatable: bool = False
+    is_dump: bool = False
 
     def __sizeof__(self) -> int:
         return self.size_bytes

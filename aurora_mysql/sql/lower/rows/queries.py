@@ -119,7 +119,15 @@ def compile_query(
     items = query.items if isinstance(query, Select) else ()
     text_results = frozenset(at for at, e in enumerate(items) if e.type.kind == "string")
     is_repeatable = locks is None and not compiler.is_volatile and _has_total_order(query, planner)
-    return replace(code.finish(), text_results=text_results, is_repeatable=is_repeatable)
+    is_dump = is_repeatable and _is_dump(query, planner)
+    return replace(code.finish(), text_results=text_results, is_repeatable=is_repeatable, is_dump=is_dump)
+
+
+def _is_dump(query: Query, planner: AccessPlanner) -> bool:
+    if not isinstance(query, Select) or query.where or query.having or query.limit is not None:
+        return False
+    is_one_table = isinstance(query.sources, tree.TableSource)
+    return is_one_table and planner.plan(query).count_sorted(query.order) == len(query.order)
 
 
 def _has_total_order(query: Query, planner: AccessPlanner) -> bool:

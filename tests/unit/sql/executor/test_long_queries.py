@@ -237,3 +237,18 @@ def test_a_query_on_a_worker_can_be_stopped(server, session, wide, monkeypatch, 
         wait_for(lambda: count_views(server) == 0, 30, "the end of the read view")
         assert sum(steps) == free_steps + 1
         assert cause == "disconnect" or query(client, "SELECT 1") == [(1,)]
+
+
+def test_a_dump_that_duckdb_would_sort_on_disk_is_read_from_the_row_store(server, session, monkeypatch):
+    query(session, "CREATE TABLE hashed (id CHAR(32) PRIMARY KEY, k INT, note VARCHAR(200))")
+    query(session, "INSERT INTO hashed SELECT MD5(id), k, note FROM orders WHERE id < 9000")
+    stored = find_stored(server, "hashed")
+    wait_for(lambda: not query(session, "SELECT k FROM hashed WHERE id = ''") and stored.readable, 60, "the row store")
+    with expect_duckdb(server, "full_scan"):
+        expected = query(session, "SELECT * FROM hashed")
+    monkeypatch.setattr("aurora_mysql.sql.run.row_runner._SORTED_ROW_BYTES", 1 << 20)
+    with expect_duckdb(server):
+        assert query(session, "SELECT /*!40001 SQL_NO_CACHE */ * FROM hashed") == expected
+        assert query(session, "SELECT * FROM hashed ORDER BY id") == expected
+    with expect_duckdb(server, "full_scan"):
+        query(session, "SELECT * FROM hashed ORDER BY k")
