@@ -142,7 +142,7 @@ async def query_for_write(
     """Run :func:`run_query` for a result that may be large, and sort it by the columns `order`. Raises 1114."""
 
     def run(cursor: duckdb.DuckDBPyConnection) -> WriteInput:
-        relation, spool = _relation(cursor, sql, params), create_spool(tx, order)
+        relation, spool = _relation(cursor, sql, params), create_spool(tx.engine, order)
         types = [str(kind) for kind in relation.types]
         if all(kind in _ARROW_NATIVE_TYPES or kind.startswith("DECIMAL") for kind in types):
             are_decimal = [kind.startswith("DECIMAL") for kind in types]

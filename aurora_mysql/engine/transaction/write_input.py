@@ -12,6 +12,7 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from itertools import chain
 
 from aurora_mysql.core._native import Rows, RowSpool
+from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
@@ -28,8 +29,8 @@ SPOOL_BYTES = 16 << 20
 MAX_LIST_BYTES = memory_bytes() // 3
 
 
-def create_spool(tx: Transaction, order: Sequence[int] = ()) -> RowSpool:
-    return RowSpool(tx.engine.directory, SPOOL_BYTES, order)
+def create_spool(engine: EngineState, order: Sequence[int] = ()) -> RowSpool:
+    return RowSpool(engine.directory, SPOOL_BYTES, order)
 
 
 def unpack_if_small(spool: RowSpool) -> WriteInput:
@@ -53,7 +54,7 @@ async def collect_rows(
             if spool is None and (
                 len(rows) >= BATCH_ROWS or (size_bytes := size_bytes + _measure(batch)) > SPOOL_BYTES
             ):
-                spool = create_spool(tx, order)
+                spool = create_spool(tx.engine, order)
             if spool is not None:
                 await asyncio.to_thread(spool.add_rows, Rows(rows))
                 rows = []

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Iterator, Sequence
 from functools import partial
 from operator import itemgetter
 from typing import Any
 
-from aurora_mysql.core._native import PostgresqlCommand
+from aurora_mysql.core._native import PostgresqlCommand, Rows
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import WriteInput, create_spool, read_batches
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import Token, tokenize
 from aurora_mysql.postgresql.messages import TEXT
@@ -24,7 +24,6 @@ from aurora_mysql.postgresql.write.command import build_insert
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
-from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
@@ -65,14 +64,14 @@ class InsertPlan:
 
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, "INSERT", self.needs)
-        batches = deque() if self._query is None else await self._run_query(session, params, self._query)
+        batches = [] if self._query is None else await self._run_query(session, params, self._query)
 
         async def insert(tx: Transaction) -> Inserter:
             inserter = Inserter(session, tx, self._target, self._codecs, params, self._on_conflict)
             if self._query is None:
                 await inserter.add_rows(await self._compute_rows(session, params, [()]))
-            while batches:
-                for messages in split_rows(batches.popleft()):
+            async for batch in read_batches(batches):
+                for messages in (part for (data,) in batch for part in split_rows(data)):
                     inputs = await map_rows(session, _decode_row, messages)
                     await inserter.add_rows(await self._compute_rows(session, params, inputs))
             await inserter.finish()
@@ -87,16 +86,15 @@ class InsertPlan:
     def build_command(self, session: Session) -> PostgresqlCommand:
         return build_insert(session, self._target, self._codecs, self._rows, self._on_conflict)
 
-    async def _run_query(self, session: Session, params: Parameters, sql: str) -> deque[bytes]:
+    async def _run_query(self, session: Session, params: Parameters, sql: str) -> WriteInput:
         """Read the whole result first, since the transaction cannot write while it has an open query."""
         query = await session.analyse(sql, self._statement.param_types)
         outcome = await session.execute(query, params, [TEXT] * len(query.fields or ()))
-        result, limit = deque[bytes](), SizeLimit()
+        spool = create_spool(session.executor.services.engine)
         async with open_batches(outcome) as batches:
             async for batch in batches:
-                limit.add_text(len(batch.data))
-                result.append(batch.data)
-        return result
+                await asyncio.to_thread(spool.add_rows, Rows([(bytes(batch.data),)]))
+        return spool
 
     async def _compute_rows(self, session: Session, params: Parameters, inputs: Sequence[Row]) -> list[list[Any]]:
         texts = [text for row in await self._values.evaluate(session, params, inputs) for text in row]
