@@ -489,7 +489,7 @@ class Store:
     cache_bytes: int
     file_bytes: int
     pages_read: int
-    has_partitions: bool
+    unmerged_partitions: int
 
     def __init__(self, file: IO[bytes], secret: bytes, cache_bytes: int, limit_bytes: int) -> None: ...
     def read_saved(self) -> tuple[str, list[SavedTable]]:

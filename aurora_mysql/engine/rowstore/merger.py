@@ -10,7 +10,7 @@ from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.workers import Workers
 
 _CHECK_INTERVAL_S = 1.0
-#: A table's partitions are all merged once it has had no bulk write for this long.
+#: A table's partitions are all merged once it has had no bulk write for this much longer than usual.
 _QUIET_S = 5.0
 #: The pages of the saved state can't be reused, so a merge saves each time that it has moved 1/N of the file.
 _SAVE_DIVISOR = 24
@@ -24,7 +24,7 @@ async def merge_regularly(file: StoreFile, workers: Workers, saver: Saver) -> No
         return store.merge(_QUIET_S)
 
     async def try_step() -> bool:
-        if (store := file.store) is None or not store.has_partitions or not saver.can_save:
+        if (store := file.store) is None or not store.unmerged_partitions or not saver.can_save:
             return False
         try:
             return await workers.run(run_step, store)

@@ -84,6 +84,10 @@ class StoreFile:
         return 0 if store is None else store.cache_bytes + store.memtable_bytes + store.file_bytes - self.size_bytes
 
     @property
+    def unmerged_partitions(self) -> int:
+        return 0 if self.store is None else self.store.unmerged_partitions
+
+    @property
     def reads(self) -> int:
         return self._earlier_reads + (0 if self.store is None else self.store.pages_read)
 

@@ -179,6 +179,8 @@ class MeasuredCluster(MeasuredServer):
 
     def settle(self) -> None:
         self._wait_until_idle()  # first, because asking for the status costs the server CPU time
+        while self.query("SHOW GLOBAL STATUS LIKE 'Aurora_row_store_unmerged_partitions'")[0][1] != "0":
+            self._wait_until_idle()
         self.cluster.wait_caught_up(TIMEOUT_S)
         self.wait_until_warm()
         self._wait_until_idle()

@@ -64,8 +64,8 @@ def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, parts
         table.expect_bulk_rows(len(rows))
         table.collect(records, (), rows, [])
         table.ingest(records, lsn, lsn)
-    assert store.has_partitions and not store.merge(quiet_s=3600)
+    assert store.unmerged_partitions and not store.merge(quiet_s=3600)
     assert_searchable(table, parts)
     while store.merge(quiet_s=0):
         assert_searchable(table, parts)
-    assert not store.has_partitions and store.file_bytes < 650 * PARTS * PART_ROWS
+    assert not store.unmerged_partitions and store.file_bytes < 650 * PARTS * PART_ROWS

@@ -1,9 +1,6 @@
 //! Runs the instructions of a program, until it halts or needs something from Python.
 
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::UNIX_EPOCH;
 
 use bumpalo::Bump;
@@ -14,27 +11,19 @@ use super::choice::Choices;
 use super::cost::{Budget, LoopProgress};
 use super::cursor::TableCursor;
 use super::estimates::SearchChoices;
-use super::functions::{Environment, Zone};
+use super::functions::Environment;
 use super::locking::{LockingCursor, SuppliedRows};
-use super::plan::{
-    BufferId, CallId, Code, CollationId, CursorId, Instruction, KeyPart, Label, RESULT, Register, Search, Test,
-};
+use super::plan::{BufferId, CallId, CollationId, CursorId, Instruction, Label, RESULT, Register, Search, Test};
+pub use super::program::{Program, PureFunction};
 use super::text_search;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, compare, temporal};
-use crate::collation::Collation;
 use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
 use crate::error::Error;
 use crate::ids::TableId;
-use crate::key::{OrderedColumn, OrderedIndex};
 use crate::panics::{contain, inject};
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
 
-/// Giving up after this much work is an overrun. The estimates miss some, for example in locking searches and recursion.
-const OVERRUN_WORK: usize = MAX_WORK / 4;
-/// A program with this many overruns in a row is tried ever more rarely, up to the second number.
-const MIN_BACKOFF: u32 = 4;
-const MAX_BACKOFF: u32 = 256;
 /// Text outside ASCII takes about this many units of work per byte to weigh.
 const COLLATION_WORK_PER_BYTE: usize = 2;
 const CALL_WORK: usize = 3;
@@ -42,63 +31,6 @@ const CALL_WORK: usize = 3;
 const MAX_PYTHON_CALLS: usize = 100;
 const MAX_PYTHON_ARGUMENT_BYTES: usize = 4096;
 const PYTHON_CALL_WORK: usize = 200;
-
-/// A Python function that depends only on its arguments. It takes and returns encoded values, or `None` if it fails.
-pub type PureFunction = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
-
-pub struct Program {
-    pub code: Code,
-    /// The encoded values of `Code::constants`.
-    constants: Vec<u8>,
-    pub collations: Vec<Arc<Collation>>,
-    pub zone: Zone,
-    /// For each number of a request, the function if it is pure.
-    functions: Vec<Option<PureFunction>>,
-    /// The number of consecutive executions that were overruns, or were skipped for that reason.
-    overruns: AtomicU32,
-}
-
-impl Program {
-    pub fn new(
-        code: Code,
-        constants: Vec<u8>,
-        collations: Vec<Arc<Collation>>,
-        zone: Zone,
-        functions: Vec<Option<PureFunction>>,
-    ) -> Self {
-        Self { code, constants, collations, zone, functions, overruns: 0.into() }
-    }
-
-    /// Returns the index that has the sort keys of these columns.
-    pub fn order_by(&self, parts: &[KeyPart]) -> OrderedIndex {
-        let describe = |part: &KeyPart| OrderedColumn {
-            position: part.position,
-            collation: part.collation.map(|at| self.collations[at].clone()),
-        };
-        OrderedIndex { columns: parts.iter().map(describe).collect(), inverted: None }
-    }
-
-    pub fn record_success(&self) {
-        if self.overruns.load(Relaxed) > 0 {
-            self.overruns.store(0, Relaxed);
-        }
-    }
-
-    /// Records that an execution has left its many rows to DuckDB after this much work.
-    pub fn record_restart(&self, work: usize) {
-        self.overruns.fetch_add((work > OVERRUN_WORK).into(), Relaxed);
-    }
-
-    /// Returns true if an execution would probably be in vain, and counts it as skipped.
-    pub fn should_skip(&self) -> bool {
-        let overruns = self.overruns.load(Relaxed);
-        let skips = overruns > MIN_BACKOFF && !(overruns.is_power_of_two() || overruns.is_multiple_of(MAX_BACKOFF));
-        if skips {
-            self.overruns.fetch_add(1, Relaxed);
-        }
-        skips
-    }
-}
 
 #[derive(Default)]
 pub enum Cursor<'a> {

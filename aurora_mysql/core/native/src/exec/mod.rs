@@ -20,6 +20,7 @@ pub mod machine;
 pub mod output;
 mod page;
 pub mod plan;
+mod program;
 pub mod ranges;
 pub mod temporal;
 mod text_search;

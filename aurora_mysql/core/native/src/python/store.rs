@@ -169,8 +169,8 @@ impl Store {
     }
 
     #[getter]
-    fn has_partitions(&self) -> bool {
-        self.0.has_partitions()
+    fn unmerged_partitions(&self) -> usize {
+        self.0.count_unmerged()
     }
 
     fn set_file_limit(&self, limit_bytes: u64) {

@@ -288,7 +288,7 @@ fn every_open_snapshot_sees_its_rows_during_bulk_writes_and_merges() {
             open.retain(|model| model.lsn >= process.horizon_lsn.0);
             let model = &open[random.below(open.len())];
             process.check_snapshot(model, Lsn(model.lsn)).unwrap();
-            had_partitions |= process.store.has_partitions();
+            had_partitions |= process.store.count_unmerged() > 0;
         }
         process.store.flush(Lsn(u64::MAX), false).unwrap();
         while process.store.merge(Duration::ZERO).unwrap() {}

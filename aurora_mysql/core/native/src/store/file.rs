@@ -91,7 +91,7 @@ impl EncryptedFile {
         self.disk.write(0, &[0; HEADER_PAGES as usize * PAGE_BYTES])
     }
 
-    fn check_open(&self) -> io::Result<()> {
+    pub(super) fn check_open(&self) -> io::Result<()> {
         if self.is_closed.load(SeqCst) { Err(io::Error::other("the file is closed")) } else { Ok(()) }
     }
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
+use std::time::Instant;
 
 use super::bloom::{BloomFilter, KeyHash};
 use super::entry_buffer::EntryBuffer;
@@ -101,7 +102,7 @@ impl Store {
             let flushed_keys = flushed_keys.get_or_init(|| BloomFilter::new(FLUSHED_KEYS));
             changes.iter().for_each(|change| flushed_keys.insert(KeyHash::new(change.key)));
         }
-        let later_rows = table.data.take_bulk_rows(changes.len());
+        let later_rows = table.data.bulk_writes.lock().unwrap().record_written(changes.len(), Instant::now());
         let (mut new_rows, mut old, mut buffer) = (EntryBuffer::default(), Vec::new(), Vec::new());
         let mut rows = changes.chunk_by(|one, next| one.key == next.key).peekable();
         while rows.peek().is_some() {

@@ -2,11 +2,12 @@
 //!
 //! Each step moves the first keys of some partitions to another one, so a merge needs little extra space.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use redb::{ReadableTable, ReadableTableMetadata};
 
 use super::Store;
+use super::bulk_writes::BulkWrites;
 use super::entry_buffer::EntryBuffer;
 use super::partitions::{Partition, TreeId, plan_merge};
 use super::trees::EVERYTHING;
@@ -18,20 +19,69 @@ const STEP_BYTES: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
 const MAX_SCATTERED_KEYS: usize = 8192;
 /// Each new row is searched in the partitions that have no filter, so more of those are merged at once.
 const MAX_UNFILTERED: usize = 3;
+/// Reading a partition for its filter costs about as much as searching it for 1/N of its keys.
+const KEYS_PER_SEARCH: usize = 32;
+const FILTERED_KEYS_PER_STEP: usize = if cfg!(test) { 10 } else { 20_000 };
 
 impl Store {
-    pub fn has_partitions(&self) -> bool {
-        self.get_snapshot().partitions.0.values().any(|list| list.len() > 1)
+    /// Returns the number of partitions that merges will remove.
+    pub fn count_unmerged(&self) -> usize {
+        self.get_snapshot().partitions.0.values().map(|list| list.len() - 1).sum()
     }
 
-    /// Runs one step of the smallest merge that is due. Returns false if there is none.
+    fn get_bulk_writes(&self, id: TreeId) -> BulkWrites {
+        self.tables.lock().unwrap().get(&id.0).map(|table| *table.data.bulk_writes.lock().unwrap()).unwrap_or_default()
+    }
+
+    /// Gives a filter to the partitions of primary keys that have none, if a running series of bulk writes repays that.
+    fn add_filters(&self, quiet_time: Duration) -> Result<()> {
+        let all = self.get_snapshot().partitions.clone();
+        for (&id, list) in all.0.iter().filter(|(id, list)| id.1 == 0 && list.len() > 1) {
+            let writes = Some(self.get_bulk_writes(id)).filter(|it| !it.have_ended(quiet_time, Instant::now()));
+            // Only the last partition and the target of a merge can get new keys.
+            for old in list[..list.len() - 1].iter().filter(|it| it.filter.is_none() && it.target.is_none()) {
+                let keys = self.get_snapshot().open_partitions(id, std::slice::from_ref(old))?.count_keys()?;
+                if writes.is_some_and(|writes| keys <= KEYS_PER_SEARCH * writes.rows) {
+                    self.add_filter(id, old, keys)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_filter(&self, id: TreeId, old: &Partition, keys: usize) -> Result<()> {
+        let filter = self.get_snapshot().partitions.create(id, keys, self.filter_limit_bytes).filter;
+        let (Some(filter), mut next) = (filter, Some(Vec::new())) else { return Ok(()) };
+        while let Some(start) = next.take() {
+            self.file.check_open()?;
+            let (tree, mut count) = (self.get_snapshot().open_partitions(id, std::slice::from_ref(old))?, 0);
+            tree.walk(&start..EVERYTHING.end, false, |key, _| {
+                filter.insert(id.hash(key));
+                count += 1;
+                next = (count == FILTERED_KEYS_PER_STEP).then(|| key.to_vec());
+                Ok::<_, Error>(next.is_none())
+            })?;
+        }
+        let _writing = self.write_lock.lock();
+        let mut writer = self.begin_write()?;
+        // The table may have been dropped meanwhile.
+        if let Some(at) =
+            writer.partitions.0.get(&id).and_then(|list| list.iter().position(|it| it.number == old.number))
+        {
+            writer.partitions.get_mut(id)[at].filter = Some(filter);
+        }
+        self.publish(writer)
+    }
+
+    /// Runs one step of the smallest merge that is due. Returns false if there is none. One thread at a time calls this.
     ///
     /// A table that has had no bulk write for `quiet_time` ends up with one partition in each tree.
     pub fn merge(&self, quiet_time: Duration) -> Result<bool> {
+        self.add_filters(quiet_time)?;
         let _writing = self.write_lock.lock();
         let (mut writer, mut merges) = (self.begin_write()?, Vec::new());
         for (&id, _) in writer.partitions.clone().0.iter().filter(|(_, list)| list.len() > 1) {
-            let is_quiet = self.tables.lock().unwrap().get(&id.0).is_none_or(|table| table.data.is_quiet(quiet_time));
+            let is_quiet = self.get_bulk_writes(id).have_ended(quiet_time, Instant::now());
             merges.extend(schedule_merges(&mut writer, id, is_quiet)?.map(|(keys, target)| (keys, id, target)));
         }
         let Some((keys, id, target)) = merges.into_iter().min() else { return Ok(false) };

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::bloom::BloomFilter;
+use super::bulk_writes::BulkWrites;
 use super::definition::{Definition, History, IndexId};
 use super::estimates::EstimateCache;
 use super::memtable::{Memtable, Version};
@@ -29,21 +30,7 @@ pub struct TableData {
     pub is_loading: AtomicBool,
     pub is_dropped: AtomicBool,
     has_oversized_rows: AtomicBool,
-    /// The rows of bulk writes that the file still lacks, and when such rows were last announced or written.
-    bulk: Mutex<(usize, Option<Instant>)>,
-}
-
-impl TableData {
-    /// Counts `rows` as written. If they include rows of bulk writes, returns how many more of those will follow.
-    pub fn take_bulk_rows(&self, rows: usize) -> Option<usize> {
-        let mut bulk = Some(self.bulk.lock().unwrap()).filter(|bulk| bulk.0 > 0)?;
-        *bulk = (bulk.0.saturating_sub(rows), Some(Instant::now()));
-        Some(bulk.0)
-    }
-
-    pub fn is_quiet(&self, quiet_time: Duration) -> bool {
-        self.bulk.lock().unwrap().1.is_none_or(|time| time.elapsed() >= quiet_time)
-    }
+    pub bulk_writes: Mutex<BulkWrites>,
 }
 
 /// One definition of a table. It can't be read once a later one has replaced it.
@@ -62,9 +49,9 @@ pub struct Table {
 impl Table {
     pub(super) fn new(id: u64, definition: Definition, is_loading: bool) -> Self {
         let memtable = RwLock::new(Memtable::new(definition.history.list_index_ids()));
-        let (dropped_trees, is_dropped, bulk) = Default::default();
+        let (dropped_trees, is_dropped, bulk_writes) = Default::default();
         let (is_loading, has_oversized_rows) = (is_loading.into(), definition.history.has_oversized_rows.into());
-        let data = TableData { id, memtable, dropped_trees, is_loading, is_dropped, has_oversized_rows, bulk };
+        let data = TableData { id, memtable, dropped_trees, is_loading, is_dropped, has_oversized_rows, bulk_writes };
         Self::over(Arc::new(data), definition)
     }
 
@@ -117,8 +104,7 @@ impl Table {
 
     /// Announces the rows of a bulk write, for which the table's trees may get partitions.
     pub fn expect_bulk_rows(&self, rows: usize) {
-        let mut bulk = self.data.bulk.lock().unwrap();
-        *bulk = (bulk.0 + rows, Some(Instant::now()));
+        self.data.bulk_writes.lock().unwrap().announce(rows, Instant::now());
     }
 
     pub(super) fn locate(&self, number: usize) -> TreeId {
