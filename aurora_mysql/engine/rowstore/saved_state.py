@@ -124,7 +124,7 @@ class Saver:
         self._descriptions: WeakKeyDictionary[StoreLayout, bytes] = WeakKeyDictionary()
         self._saved: object = None
         self._lock = asyncio.Lock()
-        self._spares_disk = True
+        self._spares_disk, self._last_position = True, file.position
         self._hold: _Hold | None = None
 
     @property
@@ -140,7 +140,9 @@ class Saver:
             if force:
                 self._saved = None
             if not self.is_held:
-                await self._save(timeout_s, spares_disk=True)
+                # Without recent commits, no sync of the redo would have to wait for the disk.
+                position, self._last_position = self._last_position, self._file.position
+                await self._save(timeout_s, spares_disk=position != self._last_position)
 
     async def _save(self, timeout_s: float, *, spares_disk: bool) -> Store | None:
         """Return the store if it is now saved."""

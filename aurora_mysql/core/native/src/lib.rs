@@ -3,6 +3,7 @@
 //! Only the `python` module calls the interpreter. Everything else can run on any thread without the GIL.
 
 mod binlog;
+mod bloom;
 mod collation;
 mod columns;
 mod context;

@@ -37,7 +37,6 @@ def cold(tmp_path_factory):
 
     def open_store(file, secret, _cache_bytes, limit_bytes):
         descriptors.append(os.dup(file.fileno()))
-        os.posix_fadvise(descriptors[0], 0, 0, os.POSIX_FADV_RANDOM)
         return Store(file, secret, 0, limit_bytes)
 
     def evict():

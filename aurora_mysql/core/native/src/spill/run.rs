@@ -2,15 +2,14 @@
 //!
 //! Memory has the last key of each block, a Bloom filter of two bytes per record, and the block that was read last.
 
-use std::hash::BuildHasher;
 use std::io::Result;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use super::file::SpillFile;
+use crate::bloom::{BloomFilter, KeyHash};
 
 const BLOCK_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
-const RECORDS_PER_FILTER_WORD: usize = 4;
 const HEADER_BYTES: usize = 24;
 
 #[derive(Clone, Copy)]
@@ -64,38 +63,20 @@ impl Record {
     }
 }
 
-/// The hash of a key's prefix. It selects one word of a filter, and five bits in it.
-#[derive(Clone, Copy)]
-pub struct Probe {
-    word: u64,
-    bits: u64,
-}
-
-impl Probe {
-    pub fn new(prefix: &[u8]) -> Self {
-        let hash = foldhash::quality::FixedState::default().hash_one(prefix);
-        Self { word: hash >> 32, bits: (0..5).fold(0, |bits, part| bits | 1 << (hash >> (6 * part) & 63)) }
-    }
-
-    fn locate(self, filter: &[u64]) -> usize {
-        ((self.word * filter.len() as u64) >> 32) as usize
-    }
-}
-
 pub struct Run {
     pub file: Arc<SpillFile>,
     /// The last key of each block, and where the block is.
     blocks: Vec<(Box<[u8]>, Range<u64>)>,
     first_key: Vec<u8>,
-    filter: Vec<u64>,
+    filter: Option<BloomFilter>,
     cached: Mutex<Option<Arc<Block>>>,
     pub count: usize,
     pub min_number: usize,
 }
 
 impl Run {
-    pub fn may_have(&self, probe: Probe) -> bool {
-        self.filter.get(probe.locate(&self.filter)).is_none_or(|word| word & probe.bits == probe.bits)
+    pub fn may_have(&self, hash: KeyHash) -> bool {
+        self.filter.as_ref().is_none_or(|filter| filter.may_contain(hash))
     }
 
     /// Returns whether the run may have keys from `low` up to and including `high`.
@@ -164,7 +145,7 @@ pub struct RunBuilder {
 impl RunBuilder {
     /// The filter is sized for `filtered_records`. With 0, the run has none.
     pub fn new(file: Arc<SpillFile>, filtered_records: usize) -> Self {
-        let filter = vec![0; filtered_records.div_ceil(RECORDS_PER_FILTER_WORD)];
+        let filter = (filtered_records > 0).then(|| BloomFilter::new(filtered_records));
         let (blocks, first_key, cached) = Default::default();
         let run = Run { file, blocks, first_key, filter, cached, count: 0, min_number: usize::MAX };
         Self { run, block: Vec::new(), last_start: 0 }
@@ -176,10 +157,8 @@ impl RunBuilder {
         if run.count == 0 {
             run.first_key = fields.key.to_vec();
         }
-        if !run.filter.is_empty() {
-            let probe = Probe::new(&fields.key[..fields.prefix_bytes]);
-            let word = probe.locate(&run.filter);
-            run.filter[word] |= probe.bits;
+        if let Some(filter) = &run.filter {
+            filter.insert(KeyHash::new(&fields.key[..fields.prefix_bytes]));
         }
         (run.count, run.min_number) = (run.count + 1, run.min_number.min(fields.number));
         self.last_start = self.block.len();

@@ -3,10 +3,12 @@
 use std::ffi::{c_int, c_uint};
 use std::fs::File;
 use std::io;
+use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
+use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// What the store needs of a file. Tests supply one that loses and tears writes.
@@ -21,6 +23,9 @@ pub trait Disk: Send + Sync + 'static {
     fn try_read(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
         self.read(offset, out).map(|()| true)
     }
+
+    /// Tells the kernel how a part of the file will be read. A length of 0 reaches to the end.
+    fn advise(&self, _offset: u64, _length: u64, _advice: Advice) {}
 
     /// Does most of the next sync's work slowly, for as long as `has_time`. This makes nothing durable.
     fn write_back(&self, _has_time: &dyn Fn() -> bool) -> io::Result<()> {
@@ -55,6 +60,11 @@ impl Disk for File {
             // Some file systems, such as tmpfs, lack the flag. A real error comes up again.
             Err(_) => Disk::read(self, offset, out).map(|()| true),
         }
+    }
+
+    fn advise(&self, offset: u64, length: u64, advice: Advice) {
+        // Reads give the same results if the file system refuses the advice.
+        _ = fadvise(self, offset, NonZeroU64::new(length), advice);
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {

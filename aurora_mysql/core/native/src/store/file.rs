@@ -6,6 +6,7 @@
 //!
 //! Unencrypted clusters use the cipher too, because redb does not verify checksums when it reads a page.
 
+use std::cell::Cell;
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -13,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed, Ordering::SeqC
 use std::sync::{Arc, Mutex};
 
 use redb::{BackendError, StorageBackend};
+use rustix::fs::Advice;
 
 use super::cipher::{Cipher, PAGE_BYTES, ROOT_BYTES, SEAL_BYTES, SavedState, Seal, Secret};
 use super::disk::Disk;
@@ -23,6 +25,7 @@ const HEADER_PAGES: u64 = 2;
 const GROUP_PAGES: u64 = (PAGE_BYTES / SEAL_BYTES) as u64;
 /// If the kernel still lacks a page after this many reads, its file system can't say what is cached.
 const MAX_FETCHES: usize = 8;
+const READ_AHEAD_BYTES: u64 = 256 << 10;
 
 pub struct EncryptedFile {
     disk: Box<dyn Disk>,
@@ -45,6 +48,8 @@ pub struct EncryptedFile {
 impl EncryptedFile {
     /// Opens the saved state of a file, or begins a new one in an empty file.
     pub fn open(disk: Box<dyn Disk>, secret: Secret, limit_bytes: u64) -> io::Result<Arc<Self>> {
+        // In a partly cached file, the kernel takes lookups for scans and scans for lookups. See `continues_scan`.
+        disk.advise(0, 0, Advice::Random);
         let size_bytes = disk.measure()?;
         let (cipher, state) = if size_bytes == 0 {
             (Cipher::new(secret, &[])?, SavedState { number: 0, logical_bytes: 0, root: [0; ROOT_BYTES] })
@@ -119,13 +124,19 @@ impl EncryptedFile {
         let (mut seal, (seal_at, page_at)) = (Seal::default(), locate(number));
         let read =
             |at, out| if may_wait { self.disk.read(at, out).map(|()| true) } else { self.disk.try_read(at, out) };
-        Ok((read(page_at, page)? && read(seal_at, &mut seal)?).then_some(seal))
+        Ok((read(page_at, page)? & read(seal_at, &mut seal)?).then_some(seal))
     }
 
     /// Returns false if the page is not cached and the thread must not wait.
     fn read_page(&self, number: u64, page: &mut [u8]) -> io::Result<bool> {
         let describe = |error| io::Error::other(format!("page {number} can't be read: {error}"));
-        let Some(seal) = self.read_sealed(number, page, self.may_wait()).map_err(describe)? else { return Ok(false) };
+        let (may_wait, is_scan) = (self.may_wait(), continues_scan(number));
+        let mut seal = self.read_sealed(number, page, may_wait && !is_scan).map_err(describe)?;
+        if seal.is_none() && may_wait {
+            self.disk.advise(locate(number).1, READ_AHEAD_BYTES, Advice::WillNeed);
+            seal = self.read_sealed(number, page, true).map_err(describe)?;
+        }
+        let Some(seal) = seal else { return Ok(false) };
         PAGES_READ.set(PAGES_READ.get() + 1);
         self.pages_read.fetch_add(1, Relaxed);
         self.cipher.open(number, page, &seal).ok_or_else(|| io::Error::other(format!("page {number} is damaged")))?;
@@ -143,6 +154,19 @@ impl EncryptedFile {
         self.size_bytes.fetch_max(page_at + PAGE, Relaxed);
         self.disk.write(seal_at, &seal)
     }
+}
+
+/// Notes that the thread reads a page, and returns true if it has lately read at least two of the four pages before it.
+fn continues_scan(number: u64) -> bool {
+    const SLOTS: usize = 1021;
+    thread_local! {
+        static RECENT: [Cell<u32>; SLOTS] = const { [const { Cell::new(0) }; SLOTS] };
+    }
+    RECENT.with(|recent| {
+        recent[number as usize % SLOTS].set(number as u32);
+        (number.saturating_sub(4)..number).filter(|&page| recent[page as usize % SLOTS].get() == page as u32).count()
+            >= 2
+    })
 }
 
 /// Returns the offsets of the seal and of the content of one of redb's pages.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Instant;
 
-use super::bloom::{BloomFilter, KeyHash};
 use super::entry_buffer::EntryBuffer;
 use super::memtable::Memtable;
 use super::partitions::TreeId;
@@ -13,6 +12,7 @@ use super::table::ROWS_PER_LOCK;
 use super::undo::{self, MAX_UNDO_RECORDS, Undo};
 use super::writer::Writer;
 use super::{Store, Table};
+use crate::bloom::{BloomFilter, KeyHash};
 use crate::error::Result;
 use crate::ids::Lsn;
 

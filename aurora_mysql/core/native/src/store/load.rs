@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use super::bloom::KeyHash;
 use super::definition::UNINDEXABLE;
 use super::entry_buffer::EntryBuffer;
 use super::record::{Record, split_entry};
@@ -13,6 +12,7 @@ use super::sorter::{Run, Sorter};
 use super::trees::EVERYTHING;
 use super::writer::{Pair, insert_missing, insert_with_room};
 use super::{Store, Table};
+use crate::bloom::KeyHash;
 use crate::error::{Error, Result};
 use crate::ids::Lsn;
 

@@ -6,7 +6,6 @@
 //!
 //! Only a save makes the file's state durable (`save.rs`). The next process continues from the last one.
 
-mod bloom;
 mod bulk_writes;
 pub mod cipher;
 #[cfg(test)]

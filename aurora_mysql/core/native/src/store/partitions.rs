@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::bloom::{BloomFilter, KeyHash};
 use super::definition::IndexId;
+use crate::bloom::{BloomFilter, KeyHash};
 use crate::key;
 
 /// While bulk writes continue, this many partitions of similar size are merged.

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Instant;
 
-use super::bloom::BloomFilter;
 use super::bulk_writes::BulkWrites;
 use super::definition::{Definition, History, IndexId};
 use super::estimates::EstimateCache;
 use super::memtable::{Memtable, Version};
 use super::partitions::TreeId;
 use super::record::{Record, Schema};
+use crate::bloom::BloomFilter;
 use crate::error::Result;
 use crate::ids::Lsn;
 use crate::inline_key::InlineKey;

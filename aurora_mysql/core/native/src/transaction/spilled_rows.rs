@@ -11,8 +11,9 @@ use std::sync::Arc;
 
 use super::table_writes::Search;
 use super::write_set::RowChange;
+use crate::bloom::KeyHash;
 use crate::spill::merge::Merge;
-use crate::spill::run::{Fields, Probe, Record, Run};
+use crate::spill::run::{Fields, Record, Run};
 use crate::spill::sort_buffer::SortBuffer;
 use crate::spill::stack::RunStack;
 use crate::store::record::Bytes;
@@ -104,7 +105,7 @@ impl SpilledRows {
 
     /// Returns the newest version of a row.
     pub fn find(&self, key: &[u8]) -> Result<Option<Record>> {
-        let probe = Probe::new(key);
+        let probe = KeyHash::new(key);
         for run in self.rows.iter().rev().filter(|run| run.overlaps(key, key) && run.may_have(probe)) {
             if let Some(newest) = self.take_newest(&mut Merge::new([run], key, false)?, key)? {
                 return Ok(Some(newest));
@@ -125,7 +126,7 @@ impl SpilledRows {
 
     pub fn start_search(&self, search: &Search) -> Result<Merge> {
         let runs = search.index.map_or(Some(&self.rows), |name| self.indexes.get(name).map(|index| &index.entries));
-        let probe = search.is_equality.then(|| Probe::new(search.low));
+        let probe = search.is_equality.then(|| KeyHash::new(search.low));
         let runs = (runs.into_iter().flat_map(RunStack::iter))
             .filter(|run| run.overlaps(search.low, search.high) && probe.is_none_or(|probe| run.may_have(probe)));
         Merge::new(runs, if search.backwards { search.high } else { search.low }, search.backwards)
