@@ -585,6 +585,9 @@ _Read = TypeVar("_Read")
 def call_without_waiting(read: Callable[[], _Read]) -> _Read | MissedPages:
     """Call `read`, whose reads of the store raise BlockingIOError instead of waiting for the disk."""
 
+def release_unused_memory() -> None:
+    """Return the core's freed memory to the system. Its allocator otherwise does that only while it is busy."""
+
 STORE_FORMAT_VERSION: int
 
 @final

@@ -24,6 +24,22 @@ async def ensure_task() -> None:
         await asyncio.sleep(0)
 
 
+async def wait_unless_killed(
+    ctx: Interruptible | None, work: asyncio.Future[None], timeout_s: float | None = None
+) -> None:
+    """Wait until `work` is done or the time is up, without cancelling it. Raises 1317 if the statement is killed."""
+    ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+    callbacks, end = [] if ctx is None else ctx.on_kill, lambda: None if ended.done() else ended.set_result(None)
+    callbacks.append(end)
+    try:
+        if ctx is None or not ctx.kill_query:
+            await asyncio.wait((work, ended), timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        callbacks.remove(end)
+    if ctx is not None and ctx.kill_query:
+        raise mysql_error(1317)
+
+
 async def run_to_end(steps: Iterator[None]) -> None:
     """Run `steps`, and let other sessions run between them. If the task is cancelled, the rest run at once."""
     try:

@@ -20,6 +20,8 @@ from typing import BinaryIO
 
 import pyarrow as pa
 
+from aurora_mysql.core._native import release_unused_memory
+
 #: From malloc.h.
 _M_TRIM_THRESHOLD, _M_MMAP_THRESHOLD, _M_ARENA_MAX = -1, -3, -8
 #: From prctl.h.
@@ -64,6 +66,7 @@ def set_bulk_mode(is_bulk: bool) -> float:
             _LIBC.malloc_trim(0)
     if not is_bulk:
         pa.default_memory_pool().release_unused()
+        release_unused_memory()
     return time.thread_time() - began_s
 
 

@@ -18,6 +18,7 @@ from aurora_mysql.core._native import Store, StoreError, Table
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
@@ -31,6 +32,7 @@ from aurora_mysql.engine.rowstore.table_copy import TableCopy, count_rows, estim
 from aurora_mysql.engine.rowstore.table_rows import MAX_WAIT_S, TableRows
 from aurora_mysql.engine.rowstore.warming import Warming
 from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import is_columnar
 from aurora_mysql.redo.record import Commit, TableChange
@@ -289,14 +291,14 @@ class RowStore:
             self._tables[table_id] = stored
         return stored
 
-    async def load(self, stored: TableRows, *, only_if_small: bool = False) -> bool:
-        """Ask for a table to be loaded, wait if that is quick, and return whether the table is readable."""
+    async def load(self, stored: TableRows, ctx: Interruptible | None = None, *, only_if_small: bool = False) -> bool:
+        """Ask for a table to be loaded, wait if that is quick, and return whether it is readable. Raises 1317."""
         if stored.readable is None and self._tables.get(stored.keys.table.id) is stored:
             self.misses += 1
             stored.policy.misses += not only_if_small
             if self._catch_up is not None and stored.keys.table.storage_name in self._catch_up[0].storage_names:
                 await self._wait_for_catch_up(
-                    self._catch_up[1], _MAX_LARGE_WAIT_S if stored.policy.is_permanent else MAX_WAIT_S
+                    ctx, self._catch_up[1], _MAX_LARGE_WAIT_S if stored.policy.is_permanent else MAX_WAIT_S
                 )
                 return stored.readable is not None
             self.loader.request(stored)
@@ -305,7 +307,7 @@ class RowStore:
             if stored.waited is not None:
                 await asyncio.shield(stored.waited)
             if stored.policy.is_permanent and stored.copy is not None and stored.is_loaded and not only_if_small:
-                await stored.copy.wait_until_idle()  # DuckDB would have to scan the table for each lookup
+                await stored.copy.wait_until_idle(ctx)  # DuckDB would have to scan the table for each lookup
         return stored.readable is not None
 
     async def require(self, stored: TableRows) -> bool:
@@ -328,10 +330,10 @@ class RowStore:
                 has_waited_for_load = True
         return stored.readable is not None
 
-    async def _wait_for_catch_up(self, task: asyncio.Task[None], max_wait_s: float) -> None:
+    async def _wait_for_catch_up(self, ctx: Interruptible | None, task: asyncio.Task[None], max_wait_s: float) -> None:
         self._catch_up_awaited_s = self._catch_up_awaited_s or time.monotonic()
         if (wait_s := self._catch_up_awaited_s + max_wait_s - time.monotonic()) > 0:
-            await asyncio.wait((task,), timeout=wait_s)
+            await wait_unless_killed(ctx, task, wait_s)
 
     def may_hold(self, table: TableDefinition) -> bool:
         """Return False if the table has lately failed to fit in the store."""

@@ -13,12 +13,14 @@ import duckdb
 import pyarrow as pa
 
 from aurora_mysql.core._native import Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.unapplied import LoggedChange
 from aurora_mysql.engine.rowstore.workers import Workers
+from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import Row, TableChange
@@ -128,9 +130,9 @@ class TableCopy:
         async with self._workers.large_jobs:
             await self._workers.run_steps(read(self.native, len(self.layout.indexes)))
 
-    async def wait_until_idle(self) -> None:
+    async def wait_until_idle(self, ctx: Interruptible | None = None) -> None:
         while self._applying is not None:
-            await asyncio.wait((self._applying,))
+            await wait_unless_killed(ctx, self._applying)
 
     def drop(self) -> None:
         self.is_dropped = True

@@ -160,7 +160,7 @@ def _select_values(lookup: KeyLookup) -> tuple[str, list[object]]:
 async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequence[Row] | None:
     """Return the committed rows of a lookup at `lsn`, or None if the row store can't."""
     table, stored = lookup.table, tx.engine.row_store.table(lookup.table.id)
-    if stored is None or stored.keys.table is not table or not await tx.engine.row_store.load(stored):
+    if stored is None or stored.keys.table is not table or not await tx.engine.row_store.load(stored, tx.ctx):
         return None
     keys = [(value,) for value in lookup.values]
     if lookup.key is table.key_index:

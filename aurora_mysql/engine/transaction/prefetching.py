@@ -31,7 +31,7 @@ _WIDE_DECIMAL = "BIGNUM"
 async def should_prefetch(tx: Transaction, table: Table, index: Index) -> bool:
     """Return True if each lookup in a unique index would take a DuckDB query, and a batch can replace those."""
     await tx.use_table(table)
-    is_loaded = await tx.engine.row_store.load(get_stored(tx, table))
+    is_loaded = await tx.engine.row_store.load(get_stored(tx, table), tx.ctx)
     if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
         return False
     return all(_is_comparable(table, part.column) for part in index.parts)

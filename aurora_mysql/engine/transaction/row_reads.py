@@ -48,7 +48,7 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
                     return row
         return await read_latest(tx, keys, normal)
     stored = tx.engine.row_store.table(table.id)
-    if stored is not None and stored.keys.table is table and await tx.engine.row_store.load(stored):
+    if stored is not None and stored.keys.table is table and await tx.engine.row_store.load(stored, tx.ctx):
         found = await read_cached(tx.engine.executor, lambda: stored.get(normal, lsn))
         if found is not None:
             return found[0] if found else None
@@ -103,7 +103,7 @@ async def open_table(
     stored = store.table(table.id)
     if stored is None or stored.keys.table is not table:
         return None
-    if stored.readable is None and not await store.load(stored, only_if_small=only_if_small):
+    if stored.readable is None and not await store.load(stored, tx.ctx, only_if_small=only_if_small):
         note_duckdb_reason(tx.ctx, DuckDbReason.FULL_SCAN if only_if_small else DuckDbReason.NOT_IN_ROW_STORE)
         raise NotLoadedError
     own = tx.own_rows(table) if tx.has_writes else None
@@ -139,7 +139,7 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
         return fetched[normal]
     stored = get_stored(tx, table)
     if stored.readable is None:
-        await tx.engine.row_store.load(stored)
+        await tx.engine.row_store.load(stored, tx.ctx)
     found = await read_cached(tx.engine.executor, lambda: stored.get(normal, NEWEST))
     if found is not None:
         return found[0] if found else None

@@ -137,7 +137,7 @@ async def try_reserve_values(tx: Transaction, table: Table, index: Index, values
 async def _may_be_taken(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:
     """Return False if no committed row has any of the locked `values` in `index`."""
     stored = get_stored(tx, table)
-    await tx.engine.row_store.load(stored)
+    await tx.engine.row_store.load(stored, tx.ctx)
     is_taken = await read_cached(tx.engine.executor, lambda: any_in_row_store(stored, index, values))
     if is_taken is not None:
         return is_taken
@@ -152,7 +152,7 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
     if value in (fetched := get_prefetched(tx, table, index)):
         return () if (row := fetched[value]) is None else (row,)
     stored, columns = get_stored(tx, table), IndexColumns.of_unique(table, index)
-    if columns is not None and await tx.engine.row_store.load(stored):
+    if columns is not None and await tx.engine.row_store.load(stored, tx.ctx):
         found = await read_cached(tx.engine.executor, lambda: columns.having(value).find(stored, NEWEST))
         if found is not None:
             return found

@@ -245,3 +245,13 @@ def test_loads_and_builds_leave_no_outdated_entries(seed, file):
         commit()
         step()
         assert all(read_all(table, lsn, index) == sorted(model.values()) for index in range(4))
+
+
+def test_an_old_snapshot_cannot_fill_the_file(file):
+    store, table = create(file, 8 << 20)
+    table.finish_load(0)
+    for lsn in range(1, 100):
+        table.apply((), [(key, 0, f"{lsn:01000}") for key in range(50)], lsn, 1)
+        store.flush(1, moves_all=True)
+        assert lsn > 3 or read_all(table, 1, index=2) == [(key, 0, f"{1:01000}") for key in range(50)]
+    assert read_all(table, 1) is None and len(read_all(table, lsn)) == 50

@@ -212,7 +212,7 @@ async def _find_by_element(table: Table, position: int, tx: Transaction, values:
     """Find the rows with an element in DuckDB, as all searches do until the row store has the table."""
     if (stored := tx.engine.row_store.table(table.id)) is not None:
         stored.policy.want()
-        await tx.engine.row_store.load(stored)
+        await tx.engine.row_store.load(stored, tx.ctx)
     names, array = ", ".join(quote(column.name) for column in table.columns), quote(table.columns[position].name)
     sql = f"SELECT {names} FROM {table.physical_name} WHERE json_contains({array}, CAST($1 AS VARCHAR))"
     return (await run_query(tx, sql, values[:1], tables=[table], latest=True)).rows

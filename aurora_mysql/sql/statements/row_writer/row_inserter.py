@@ -60,7 +60,7 @@ class RowInserter(RowWriter):
             and row_count < _MIN_RESERVED_VALUES
             and (stored := engine.row_store.table(table.id))
         ):
-            await engine.row_store.load(stored)
+            await engine.row_store.load(stored, self.tx.ctx)
 
     async def insert_values(self, literals: Sequence[Sequence[Value]]) -> None:
         """Insert the plan's `new_rows` once for each list of literals."""

@@ -1,5 +1,6 @@
 """Test how tables enter and leave the row store, and that DuckDB answers correctly while they are out."""
 
+import asyncio
 import datetime as dt
 import gc
 import random
@@ -12,10 +13,12 @@ import pytest
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.core._native import StoreError
-from aurora_mysql.engine.rowstore import load_policy, loader, store_file
+from aurora_mysql.engine.client_session import NoSession
+from aurora_mysql.engine.rowstore import load_policy, loader, store_file, table_copy
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.row_reads import read_row
+from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import ITEMS, find_by_code, insert, until, with_world
 from tests.support.query_session import QuerySession, flush_constantly, rows_of, slow_queries
 from tests.support.schema_session import with_session
@@ -283,3 +286,24 @@ def test_large_rows_are_fetched_in_small_batches(tmp_path, monkeypatch):
         assert [batch.num_rows for batch in engine.row_store.loader._fetch(stored)] == [2] * 5
 
     with_session(tmp_path, work)
+
+
+def test_kill_ends_the_wait_for_a_large_commit(tmp_path, monkeypatch):
+    flush_constantly(monkeypatch)
+    resume = threading.Event()
+
+    async def work(w):
+        stored, session = await load(w.engine), NoSession()
+        stored.policy.is_permanent = True
+        monkeypatch.setattr(table_copy, "_apply_change", lambda *_: resume.wait(30))
+        await w.put(ITEMS, *items(range(10)))
+        stored.release_waiters()
+        waiting = asyncio.create_task(w.engine.row_store.load(stored, session))
+        await until(lambda: session.on_kill)
+        session.kill_query = True
+        session.on_kill[0]()
+        with pytest.raises(MySQLError, match="interrupted"):
+            await waiting
+        resume.set()
+
+    with_world(tmp_path, work)

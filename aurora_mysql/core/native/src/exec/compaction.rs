@@ -127,6 +127,7 @@ impl State<'_> {
             buffers: self.buffers.drain(..).map(|buffer| buffer.relocate(arena)).collect(),
             snapshots: std::mem::take(&mut self.snapshots),
             supplied: None,
+            paused_union: None,
             text_searches: Vec::new(),
             choices: std::mem::take(&mut self.choices),
             searches: std::mem::take(&mut self.searches),

@@ -46,6 +46,14 @@ enum Source<'a> {
     Candidates(CandidateCursor<'a>),
 }
 
+/// A union that waits for a page. Starting it again for each page would take quadratic time and memory.
+pub struct PausedUnion<'a> {
+    scan: usize,
+    cursor: LockingCursor<'a>,
+    rows: Vec<StoredRow<'a>>,
+    work: usize,
+}
+
 pub struct LockingCursor<'a> {
     search: &'a Search,
     scan: &'a IndexScan,
@@ -132,6 +140,7 @@ impl<'a> Execution<'a, '_> {
             gap_index: None,
         };
         let (number, supplied) = (self.state.find_table(table)?, self.state.supplied.take());
+        let paused = self.state.paused_union.take().filter(|it| std::ptr::eq(it.cursor.search, search));
         if !is_skipped && !search.inverted.is_empty() {
             let mut cursor = open(&search.scans[0], Source::Candidates(self.open_inverted(search)?), Vec::new());
             self.lock_terms(&mut cursor)?;
@@ -140,8 +149,12 @@ impl<'a> Execution<'a, '_> {
         if !is_skipped && supplied.is_none() && self.state.snapshots[number].is_none() {
             return Ok(None);
         }
-        let mut rows = Vec::new();
-        for scan in search.scans.iter().filter(|_| !is_skipped) {
+        let (mut rows, mut first_scan) = (Vec::new(), 0);
+        if let Some(paused) = paused {
+            (self.state.work, first_scan) = (paused.work, paused.scan + 1);
+            rows = self.extend_union(paused.scan, paused.cursor, paused.rows)?;
+        }
+        for (at, scan) in search.scans.iter().enumerate().skip(first_scan).filter(|_| !is_skipped) {
             let mut cursor = open(scan, Source::Stored(number), self.state.list_ranges(scan)?);
             if !search.backwards {
                 cursor.ranges.reverse();
@@ -156,9 +169,7 @@ impl<'a> Execution<'a, '_> {
             if search.scans.len() == 1 {
                 return Ok(Some(cursor));
             }
-            while let Some(row) = self.next_locked(&mut cursor)? {
-                rows.push(row);
-            }
+            rows = self.extend_union(at, cursor, rows)?;
         }
         rows.sort_by_key(|row| row.key);
         rows.dedup_by_key(|row| row.key);
@@ -167,6 +178,24 @@ impl<'a> Execution<'a, '_> {
         }
         let page = self.state.arena.alloc_slice_copy(&rows);
         Ok(Some(LockingCursor { page, ..open(&search.scans[0], Source::Collected, Vec::new()) }))
+    }
+
+    /// Appends all rows of the cursor of one of a union's scans.
+    fn extend_union(
+        &mut self,
+        scan: usize,
+        mut cursor: LockingCursor<'a>,
+        mut rows: Vec<StoredRow<'a>>,
+    ) -> Attempt<Vec<StoredRow<'a>>> {
+        loop {
+            match self.next_locked(&mut cursor) {
+                Ok(Some(row)) => rows.push(row),
+                Err(Declined::PageWait) => break,
+                ended => return ended.map(|_| rows),
+            }
+        }
+        self.state.paused_union = Some(Box::new(PausedUnion { scan, cursor, rows, work: self.state.work }));
+        Err(Declined::PageWait)
     }
 
     pub fn next_locked(&mut self, cursor: &mut LockingCursor<'a>) -> Attempt<Option<StoredRow<'a>>> {

@@ -12,7 +12,7 @@ use super::cost::{Budget, LoopProgress};
 use super::cursor::TableCursor;
 use super::estimates::SearchChoices;
 use super::functions::Environment;
-use super::locking::{LockingCursor, SuppliedRows};
+use super::locking::{LockingCursor, PausedUnion, SuppliedRows};
 use super::plan::{BufferId, CallId, CollationId, CursorId, Instruction, Label, RESULT, Register, Search, Test};
 pub use super::program::{Program, PureFunction};
 use super::text_search;
@@ -72,6 +72,7 @@ pub struct State<'a> {
     /// The snapshot of each table of the program, unless it is not in the row store.
     pub snapshots: Vec<Option<TableSnapshot>>,
     pub supplied: Option<SuppliedRows<'a>>,
+    pub(super) paused_union: Option<Box<PausedUnion<'a>>>,
     pub text_searches: Vec<text_search::TextSearch<'a>>,
     pub choices: Choices,
     pub searches: SearchChoices,
@@ -108,6 +109,7 @@ impl<'a> State<'a> {
             buffers: std::iter::repeat_with(Buffer::default).take(code.buffer_count).collect(),
             snapshots,
             supplied: None,
+            paused_union: None,
             text_searches: Vec::new(),
             choices: Choices::default(),
             searches: SearchChoices::default(),

@@ -56,6 +56,11 @@ mod _native {
     #[pymodule_export]
     const STORE_FORMAT_VERSION: u32 = crate::store::cipher::FORMAT_VERSION;
 
+    #[pyfunction]
+    fn release_unused_memory(py: Python) {
+        py.detach(|| mimalloc::collect(true));
+    }
+
     #[pymodule_export]
     use super::{
         StoreError, UnstorableError,

@@ -17,7 +17,7 @@ use super::convert::{duplicate_descriptor, encode_tuple};
 use super::full_text::Tokenizer;
 use super::rows::{Rows, run_sized, to_row_set};
 use crate::columns::Column;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::ids::Lsn;
 use crate::inverted::Splitter;
 use crate::rows::RowSet;
@@ -25,6 +25,7 @@ use crate::store::cipher::Secret;
 use crate::store::definition::Origin;
 use crate::store::entry_buffer::EntryBuffer;
 use crate::store::load;
+use crate::store::page_waits::fetch_by_repeating;
 use crate::store::record::{IndexPart, Record, Schema};
 use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
@@ -254,9 +255,17 @@ impl Table {
     }
 
     /// Runs a scan, unless a bound has another type than its column: comparing those needs SQL's conversion rules.
-    fn read(&self, py: Python, ranges: PyResult<Vec<KeyRange>>, scan: Scan) -> PyResult<Option<Rows>> {
+    fn read(&self, py: Python, ranges: PyResult<Vec<KeyRange>>, scan: Scan<'static>) -> PyResult<Option<Rows>> {
         match ranges {
-            Ok(ranges) => Ok(self.store.scan(&self.table, &Scan { ranges: &ranges, ..scan })?.map(Rows::from)),
+            Ok(ranges) => {
+                let found = self.store.scan(&self.table, &Scan { ranges: &ranges, ..scan });
+                if let Err(Error::Uncached) = found {
+                    // The caller's next attempt reports an error.
+                    let (store, table) = (self.store.clone(), self.table.clone());
+                    fetch_by_repeating(move || drop(store.scan(&table, &Scan { ranges: &ranges, ..scan })));
+                }
+                Ok(found?.map(Rows::from))
+            }
             Err(error) if error.is_instance_of::<UnstorableError>(py) => Ok(None),
             Err(error) => Err(error),
         }

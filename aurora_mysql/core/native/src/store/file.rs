@@ -18,7 +18,7 @@ use rustix::fs::Advice;
 
 use super::cipher::{Cipher, PAGE_BYTES, ROOT_BYTES, SEAL_BYTES, SavedState, Seal, Secret};
 use super::disk::Disk;
-use super::page_waits::{MissedPages, PAGES_READ, abandon_read, must_not_wait};
+use super::page_waits::{PAGES_READ, abandon_read, must_not_wait};
 
 const PAGE: u64 = PAGE_BYTES as u64;
 const HEADER_PAGES: u64 = 2;
@@ -232,7 +232,7 @@ impl StorageBackend for Backend {
         let numbers = find_first_page(offset, out.len())?..(offset + out.len() as u64) / PAGE;
         for (number, page) in numbers.clone().zip(out.chunks_mut(PAGE_BYTES)) {
             if !self.0.read_page(number, page)? {
-                abandon_read(MissedPages { file: self.0.clone(), numbers });
+                abandon_read(self.0.clone(), numbers);
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use super::memtable::Memtable;
 use super::partitions::TreeId;
 use super::record::Record;
 use super::table::ROWS_PER_LOCK;
-use super::undo::{self, MAX_UNDO_RECORDS, Undo};
+use super::undo::{self, MAX_UNDO_BYTES, UNDO_ROOM_DIVISOR};
 use super::writer::Writer;
 use super::{Store, Table};
 use crate::bloom::{BloomFilter, KeyHash};
@@ -97,7 +97,9 @@ impl Store {
     /// Readers can't tell when this is half done: they find each row in the memtable, or check it in the undo trees.
     fn write_changes(&self, mut writer: Writer, table: &Table, changes: &[Change], horizon_lsn: Lsn) -> Result<Writer> {
         let (id, is_loading) = (table.locate(0), table.data.is_loading.load(SeqCst));
-        let mut derived = DerivedChanges::new(table, prepare_snapshots(table, changes, horizon_lsn));
+        let room_bytes = self.file.limit_bytes.load(SeqCst).saturating_sub(self.file.size_bytes.load(SeqCst));
+        let max_undo_bytes = MAX_UNDO_BYTES.min(room_bytes / UNDO_ROOM_DIVISOR);
+        let mut derived = DerivedChanges::new(table, prepare_snapshots(table, changes, horizon_lsn, max_undo_bytes));
         if let Some(flushed_keys) = &*table.flushed_keys.lock().unwrap() {
             let flushed_keys = flushed_keys.get_or_init(|| BloomFilter::new(FLUSHED_KEYS));
             changes.iter().for_each(|change| flushed_keys.insert(KeyHash::new(change.key)));
@@ -161,17 +163,17 @@ impl Store {
 }
 
 /// Tells the snapshots before `changes` to use the undo trees or to give up. Returns the LSN after which to keep undo.
-fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn) -> Lsn {
+fn prepare_snapshots(table: &Table, changes: &[Change], horizon_lsn: Lsn, max_undo_bytes: u64) -> Lsn {
     let find_newest = |last| changes.iter().map(|it| it.lsn).filter(|&lsn| lsn <= last).max().unwrap_or_default();
     let (seen_lsn, newest_lsn) = (find_newest(horizon_lsn), find_newest(NEWEST));
     let memtable = &mut *table.data.memtable.write().unwrap();
     let is_served = memtable.min_lsn <= horizon_lsn && !table.data.is_loading.load(SeqCst);
-    let keeps_undo = newest_lsn > horizon_lsn && is_served && memtable.undo.records < MAX_UNDO_RECORDS;
+    let keeps_undo = newest_lsn > horizon_lsn && is_served && memtable.undo.size_bytes < max_undo_bytes;
     memtable.min_lsn = memtable.min_lsn.max(if keeps_undo { seen_lsn } else { newest_lsn });
     if !keeps_undo {
         return NEWEST;
     }
-    memtable.undo = Undo { lsn: newest_lsn.max(memtable.undo.lsn), records: memtable.undo.records + changes.len() };
+    memtable.undo.lsn = newest_lsn.max(memtable.undo.lsn);
     horizon_lsn
 }
 
@@ -183,7 +185,7 @@ fn delete_unused_trees(writer: &mut Writer, table: &Table, is_dropped: bool, hor
         writer.delete(undo::locate_entries(id))?;
     }
     let mut memtable = table.data.memtable.write().unwrap();
-    if memtable.undo.records > 0 && (is_dropped || memtable.undo.lsn <= horizon_lsn.max(memtable.min_lsn)) {
+    if memtable.undo.size_bytes > 0 && (is_dropped || memtable.undo.lsn <= horizon_lsn.max(memtable.min_lsn)) {
         memtable.min_lsn = memtable.min_lsn.max(std::mem::take(&mut memtable.undo).lsn);
         drop(memtable);
         writer.delete(undo::locate_records(table.data.id))?;
@@ -275,6 +277,9 @@ impl<'a> DerivedChanges<'a> {
         let entries = (0..).map(|at| undo::locate_entries(table.locate(at)));
         let entries = self.indexes.iter_mut().map(|index| &mut index.undo).zip(entries);
         for (buffer, id) in entries.chain([(&mut self.undo_records, undo::locate_records(table.data.id))]) {
+            if buffer.len() > 0 {
+                table.data.memtable.write().unwrap().undo.size_bytes += buffer.size_bytes() as u64;
+            }
             let mut pairs: Vec<_> = buffer.sort().list_pairs().collect();
             pairs.dedup();
             writer.insert(id, &pairs, None)?;

@@ -29,8 +29,10 @@ thread_local! {
 }
 
 pub struct MissedPages {
-    pub(super) file: Arc<EncryptedFile>,
-    pub(super) numbers: Range<u64>,
+    file: Arc<EncryptedFile>,
+    numbers: Range<u64>,
+    /// Repeats the whole read, which also caches the other pages that it needs.
+    read_all: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
 type Fetch = (MissedPages, Box<dyn FnOnce() + Send>);
@@ -39,6 +41,7 @@ impl MissedPages {
     /// Waits until the kernel has cached the pages.
     pub fn fetch(&self) {
         self.file.fetch(self.numbers.clone());
+        self.read_all.iter().for_each(|read| read());
     }
 
     /// Has another thread fetch the pages and call `on_fetched`. Returns false if no thread can take them.
@@ -86,10 +89,15 @@ pub(super) fn catch_miss<T>(read: impl FnOnce() -> T) -> Result<T> {
     })
 }
 
+/// Makes the fetch for the read that has just failed repeat that read. A long one would otherwise restart for each page.
+pub fn fetch_by_repeating(read: impl Fn() + Send + Sync + 'static) {
+    MISSED.set(MISSED.take().map(|pages| MissedPages { read_all: Some(Box::new(read)), ..pages }));
+}
+
 pub(super) fn must_not_wait() -> bool {
     MAY_UNWIND.get()
 }
 
-pub(super) fn abandon_read(pages: MissedPages) -> ! {
-    resume_unwind(Box::new(pages))
+pub(super) fn abandon_read(file: Arc<EncryptedFile>, numbers: Range<u64>) -> ! {
+    resume_unwind(Box::new(MissedPages { file, numbers, read_all: None }))
 }

@@ -9,8 +9,9 @@ use super::trees::Tree;
 use crate::ids::Lsn;
 use crate::key;
 
-/// Beyond this many replaced records, old snapshots read the table in DuckDB.
-pub const MAX_UNDO_RECORDS: usize = 4_000_000;
+/// Old snapshots read a table in DuckDB once its undo trees have this size, or 1/N of the room that the file has left.
+pub const MAX_UNDO_BYTES: u64 = 1 << 30;
+pub const UNDO_ROOM_DIVISOR: u64 = 8;
 /// The ids of these trees are above those of all indexes.
 const FIRST_ID: IndexId = 1 << 30;
 
@@ -19,7 +20,7 @@ const FIRST_ID: IndexId = 1 << 30;
 pub struct Undo {
     /// Snapshots before this LSN need the trees.
     pub lsn: Lsn,
-    pub records: usize,
+    pub size_bytes: u64,
 }
 
 pub fn locate_records(table: u64) -> TreeId {
