@@ -55,6 +55,8 @@ _PRESSURE_VALID_S = 0.5
 #: The topology is refreshed on every n-th heartbeat.
 _TOPOLOGY_HEARTBEATS = 5
 _HANDSHAKE_S = 5.0
+#: The volume keeps redo this long for a reader that was disconnected for a large commit and reports no progress.
+_CATCH_UP_S = 1800.0
 #: 15 readers and their reconnections.
 _MAX_CONNECTIONS = 64
 _SYNCED_FRAMES = {is_locked: encode_frame(SYNCED, is_locked) for is_locked in (False, True)}
@@ -119,6 +121,8 @@ class RedoStreamServer:
         self._pressure = 0.0, "", 0.0
         self._heartbeat_task: asyncio.Task[None] | None = None
         self._connections: set[asyncio.Task[None]] = set()
+        #: For each reader that was disconnected for a large commit, the next LSN that it needs, and until when.
+        self._catching_up: dict[str, tuple[int, float]] = {}
         self.epoch = epoch
         self.vdl = vdl
         self.followers: dict[str, Follower] = {}
@@ -176,7 +180,18 @@ class RedoStreamServer:
         self._ring.clear()
         self._ring_bytes, self._first_lsn, self.vdl = 0, lsn + 1, lsn
         for follower in list(self.followers.values()):
+            self._catching_up[follower.id] = follower.visible_lsn + 1, time.monotonic() + _CATCH_UP_S
             self._drop(follower)
+
+    def list_needed_lsns(self, *, is_disk_full: bool) -> list[int]:
+        """Return the LSN from which each reader may have to read the volume.
+
+        A disconnected reader may never return, so it doesn't count on a full disk.
+        """
+        now_s = time.monotonic()
+        self._catching_up = {name: entry for name, entry in self._catching_up.items() if now_s < entry[1]}
+        connected = [follower.visible_lsn + 1 for follower in self.followers.values()]
+        return connected if is_disk_full else connected + [lsn for lsn, _ in self._catching_up.values()]
 
     def _flush(self) -> None:
         self._flush_scheduled = False
@@ -326,6 +341,8 @@ class RedoStreamServer:
         self._flush()
         missed = [data for last_lsn, data in self._ring if last_lsn >= from_lsn]
         if from_lsn < self._first_lsn or from_lsn > self.vdl + 1 or sum(map(len, missed)) > self._backlog_bytes // 2:
+            if follower.id in self._catching_up and from_lsn > self._catching_up[follower.id][0]:
+                self._catching_up[follower.id] = from_lsn, time.monotonic() + _CATCH_UP_S
             writer.write(encode_frame(GONE, [self.vdl, self.epoch]))
             return None
         self._send_stored_tables()
@@ -335,5 +352,6 @@ class RedoStreamServer:
         if earlier is not None:
             self._drop(earlier)
         self.followers[follower.id] = follower
+        self._catching_up.pop(follower.id, None)
         log.info("reader %s follows from LSN %d", follower.id, from_lsn)
         return follower

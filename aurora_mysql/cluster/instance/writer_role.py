@@ -313,9 +313,7 @@ class WriterTerm:
         """
         is_disk_full = not self.volume.has_free_space
         below_lsn = await asyncio.to_thread(self.backup.release, below_lsn, is_disk_full=is_disk_full)
-        # A connected reader may have to resume from the log at its current position.
-        followers = self.stream.followers.values()
-        followed_lsn = min((follower.visible_lsn + 1 for follower in followers), default=self.volume.vdl + 1)
+        followed_lsn = min(self.stream.list_needed_lsns(is_disk_full=is_disk_full), default=self.volume.vdl + 1)
         followed_lsn = min(followed_lsn, await self._instance.find_binlog_floor() or followed_lsn)
         durable_lsn = await asyncio.to_thread(self._instance.checkpoints.durable_lsn)
         tail_lsn = min(durable_lsn + 1, followed_lsn)
