@@ -83,8 +83,12 @@ class Checkpointer:
         async with self._lock:
             if self.takeover is not None and self.takeover.done():
                 await self._finish_takeover()
-            if await asyncio.to_thread(self._find_newest_complete_lsn) < self._engine.visible_lsn:
-                if self.takeover is None and not await asyncio.to_thread(self._needs_takeover):
+            lsn = self._engine.visible_lsn
+            if self.takeover is not None and await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
+                await self._take_over_or_continue(needs_proof)
+            # An earlier request's takeover may just have ended, and it has published only that request's LSN.
+            if self.takeover is None and await asyncio.to_thread(self._find_newest_complete_lsn) < lsn:
+                if not await asyncio.to_thread(self._needs_takeover):
                     await self._publish_or_clean_up(needs_proof)
                 else:
                     await self._take_over_or_continue(needs_proof)

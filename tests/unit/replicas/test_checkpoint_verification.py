@@ -144,6 +144,22 @@ def test_checkpoints_continue_while_another_instance_stores_its_file(tmp_path, m
     run(work)
 
 
+def test_a_request_that_ends_an_earlier_takeover_publishes_its_own_lsn(tmp_path, monkeypatch) -> None:
+    async def work() -> None:
+        writer, store, checkpointer = await start_writer(tmp_path, monkeypatch)
+        is_awaited, finish = asyncio.Event(), checkpointer._finish_takeover
+        checkpointer.takeover = asyncio.create_task(is_awaited.wait())  # it has published, but not ended
+        monkeypatch.setattr(checkpointer, "_finish_takeover", lambda: is_awaited.set() or finish())
+        monkeypatch.setattr(checkpointer_module, "is_proof_due", lambda *_: False)
+        lsn = await writer.insert(1)
+        await checkpointer.take()
+        checkpointer.stop()
+        await writer.crash()
+        assert store.newest_lsn() == lsn
+
+    run(work)
+
+
 def test_a_file_with_index_chunks_is_checked_and_proved(tmp_path, monkeypatch) -> None:
     async def work() -> None:
         monkeypatch.setattr(NameLists, "should_index", lambda *_: True)
