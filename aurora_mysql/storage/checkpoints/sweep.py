@@ -61,32 +61,42 @@ class Sweeper:
         if time.monotonic() < self._due_s and not (is_behind and len(self._list(CHECKPOINTS)) == len(store.location)):
             return
         self._due_s, store.chunks.has_missed_store, self._has_missed_store = -math.inf, False, False
-        with store.lock("alone"):
-            states = store.read_retained().states
-        referenced = SortedNames(iter_references(states, store.chunks.read_index, lambda *_: True))
-        for number in range(256):
-            if self._stopped.wait(self._sweep_directory(f"{number:02x}", referenced) / _NAMES_PER_S):
+        referenced, interval_s = self._read_references()
+        for prefix in map("{:02x}".format, range(256)):
+            listed_count, missing = self._sweep_directory(prefix, referenced)
+            if missing:
+                if not store.loss_marker.is_set():  # their checkpoint may have expired during the sweep
+                    referenced, interval_s = self._read_references()
+                if not missing.isdisjoint(referenced.select(prefix)):
+                    store.loss_marker.set()
+            if self._stopped.wait(listed_count / _NAMES_PER_S):
                 return
             if store.collector.is_due(_ORPHANS_PER_COLLECTION):
                 store.collect_candidates()
         store.collect_candidates()
-        self._due_s = time.monotonic() + max(compute_listing_interval_s(states), _MIN_INTERVAL_S)
+        self._due_s = time.monotonic() + max(interval_s, _MIN_INTERVAL_S)
 
-    def _sweep_directory(self, prefix: str, referenced: SortedNames) -> int:
-        """Return the number of listed objects."""
-        store, needed = self._store, referenced.select(prefix)
+    def _read_references(self) -> tuple[SortedNames, float]:
+        """Return the chunks of all manifests and pins, and the interval in seconds at which to list so many."""
+        with self._store.lock("alone"):
+            states = self._store.read_retained().states
+        names = SortedNames(iter_references(states, self._store.chunks.read_index, lambda *_: True))
+        return names, compute_listing_interval_s(states)
+
+    def _sweep_directory(self, prefix: str, referenced: SortedNames) -> tuple[int, set[str]]:
+        """Return the number of listed objects, and the referenced chunks that no store has."""
+        store, needed, missing = self._store, referenced.select(prefix), set[str]()
         listings = self._list(f"{CHUNKS_DIRECTORY}/{prefix}")
         replicas = Counter(key for keys in listings for key in keys)
         store.collector.add_candidates(key for key in replicas if to_chunk_name(key) not in needed)
         if store.origin.find_store() is None:  # otherwise, the writer is still copying the chunks here
             lacking = [name for name in needed if replicas[to_object_key(name)] < len(listings)]
-            if not all(replicas[to_object_key(name)] for name in lacking):
-                store.loss_marker.set()
+            missing = {name for name in lacking if not replicas[to_object_key(name)]}
             for name in lacking:
                 if replicas[to_object_key(name)] and not self._stopped.is_set():
                     with store.lock("beside_others"):
                         store.chunks.scrub([name], is_needed=lambda _: False)  # it may have been collected meanwhile
-        return replicas.total()
+        return replicas.total(), missing
 
     def _list(self, directory: str) -> list[list[str]]:
         """Return the listing of each store that answers."""

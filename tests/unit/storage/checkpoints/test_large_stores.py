@@ -141,6 +141,22 @@ def test_the_sweep_removes_orphans_and_fills_a_zone_that_was_away(instance):
     instance.assert_exact()
 
 
+def test_a_checkpoint_that_expires_during_the_sweep_is_no_loss(instance, monkeypatch):
+    first, sweeper = set(instance.checkpoint().all_chunks), Sweeper(instance.store)
+    list_directory = sweeper._list
+
+    def expire_and_list(directory):
+        while instance.lsn < 4:
+            instance.checkpoint()
+            instance.store.collect_candidates()
+        return list_directory(directory)
+
+    monkeypatch.setattr(sweeper, "_list", expire_and_list)
+    sweeper.sweep_if_due()
+    assert first - instance.store.chunks.list_stored() and not instance.store.loss_marker.is_set()
+    instance.assert_exact()
+
+
 def test_a_damaged_manifest_retains_the_chunks_of_its_index(instance):
     names = set(instance.checkpoint().all_chunks)
     for path in instance.root.glob("volume/*/checkpoints/*"):
