@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import count_locks
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -36,12 +37,18 @@ async def escalate_locks(tx: Transaction, *tables: Table) -> None:
     for resource in [("t", table.id) for table in tables]:
         if (held := locks.get_mode(tx.owner, resource)) not in ("IS", "IX"):
             continue
-        if not locks.try_acquire(tx.owner, resource, "X" if held == "IX" else "S") and may_wait:
+        mode: LockMode = "X" if held == "IX" else "S"
+        if not locks.try_acquire(tx.owner, resource, mode) and may_wait:
+            # An owner without rows or locks loses any deadlock, so this optional wait rolls no transaction back.
+            waiter = locks.create_owner(tx.owner.session)
             try:
-                await locks.acquire(tx.owner, resource, "X" if held == "IX" else "S", _ESCALATION_WAIT_S)
+                await locks.acquire(waiter, resource, mode, _ESCALATION_WAIT_S)
+                locks.try_acquire(tx.owner, resource, mode)
             except MySQLError as error:
                 if error.errno not in (1205, 1213):  # After these, the transaction goes on with row locks.
                     raise
+            finally:
+                locks.release_all(waiter)
 
 
 async def require_in_row_store(tx: Transaction, table: Table) -> bool:

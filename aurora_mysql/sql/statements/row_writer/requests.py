@@ -44,7 +44,7 @@ Operation = Literal[
 ]  # fmt: skip
 Rows = Sequence[Row]
 Inputs = Sequence[Sequence[Value]] | LiteralRows
-#: From this many input rows on, a statement waits for the row store instead of looking rows up in DuckDB.
+#: From this many input rows or lookups on, a statement waits for the row store instead of looking rows up in DuckDB.
 MANY_ROWS = 500
 
 #: The number of input values that one operation takes, because encoding them blocks the event loop.
@@ -80,7 +80,7 @@ class RowWriter:
         self.plan, self.writer, self.ctx, self.tx, self.params = plan, plan.writer, ctx, tx, params
         self._is_lenient, self._time_slice = is_lenient or plan.ignore, TimeSlice(ctx)
         self._inputs: Inputs = ()
-        self._input_count = 0
+        self._input_count = self._lookup_count = 0
         #: The ids of the tables that the row store can't hold.
         self._unstored: set[int] = set()
         #: For some unique indexes, locked values that no committed row has.
@@ -182,6 +182,12 @@ class RowWriter:
         if table.id not in self._unstored and not await require_in_row_store(self.tx, table):
             self._unstored.add(table.id)
 
+    async def _prepare_lookup(self, table: Table) -> None:
+        """Wait for the row store if the statement is large. Through a cascade, it can be so with few input rows."""
+        self._lookup_count += 1
+        if max(self._input_count, self._lookup_count) >= MANY_ROWS:
+            await self._require_in_row_store(table)
+
     async def _on_fire(self, writer: TableWriter, timing: int, event: int, old: Row, new: Row) -> Rows:
         kind = ("BEFORE", "AFTER")[timing], ("INSERT", "UPDATE", "DELETE")[event]
         return [await writer.triggers.fire(*kind, old or None, new or None, self.ctx, self.tx)]
@@ -192,8 +198,7 @@ class RowWriter:
         return [describe_table(writer, self.ctx).normalizers[call](values)]
 
     async def _on_find(self, writer: TableWriter, call: int, table_id: int, values: Row) -> Rows:
-        if self._input_count >= MANY_ROWS:
-            await self._require_in_row_store(writer.related[table_id])
+        await self._prepare_lookup(writer.related[table_id])
         search = describe_table(writer, self.ctx).searches[call]
         if not isinstance(search, Index):
             return await search(self.tx, values)
@@ -201,8 +206,7 @@ class RowWriter:
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
         table = writer.related[table_id]
-        if self._input_count >= MANY_ROWS:
-            await self._require_in_row_store(table)
+        await self._prepare_lookup(table)
         return await self._find_unique(table, table.key_index, key)
 
     async def _find_unique(self, table: Table, index: Index | None, value: Key) -> Rows:

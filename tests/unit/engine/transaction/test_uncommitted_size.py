@@ -3,6 +3,7 @@
 import os
 import random
 import resource
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -237,6 +238,41 @@ def test_many_locks_become_a_table_lock_when_the_table_is_free(server, session, 
         assert query(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT") == [(1,)]
         query(session, upsert.format(3000))
         assert_fails(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT", 3572)
+
+
+@pytest.mark.parametrize("needs_our_row", [True, False])
+def test_a_wait_for_the_table_lock_rolls_nobody_back(server, session, monkeypatch, needs_our_row):
+    upsert = "INSERT INTO t (id) SELECT n + {} FROM n ON DUPLICATE KEY UPDATE v = 1"
+    with server.connect() as other, ThreadPoolExecutor() as pool:
+        for one, sql in ((other, "BEGIN"), (other, UPDATE), (session, "BEGIN"), (session, upsert.format(1000))):
+            query(one, sql)
+        monkeypatch.setattr(large_writes, "ESCALATION_LOCKS", 100)
+        monkeypatch.setattr(large_writes, "_ESCALATION_WAIT_S", 30)
+        large = pool.submit(query, session, upsert.format(2000))
+        wait_for(lambda: server.services.engine.locks.statistics[0], 30, "the wait for the table")
+        small = pool.submit(query, other, "UPDATE t SET v = 5 WHERE id = 1000" if needs_our_row else "COMMIT")
+        large.result()
+        if not needs_our_row:
+            small.result()
+            assert_fails(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT", 3572)
+        query(session, "COMMIT")
+        small.result()
+        assert query(other, "SELECT v FROM t WHERE id = 1 FOR UPDATE NOWAIT") == [(1,)]
+
+
+def test_a_large_cascade_from_one_row_waits_for_the_row_store(session, monkeypatch):
+    awaited = []
+
+    async def refuse(*_, **__):
+        return False
+
+    monkeypatch.setattr(RowStore, "load", refuse)
+    monkeypatch.setattr(requests, "require_in_row_store", lambda _, table: awaited.append(table.name) or refuse())
+    query(session, "CREATE TABLE u (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES u (id) ON DELETE CASCADE)")
+    query(session, "INSERT INTO u SELECT n, IF(n, 0, NULL) FROM n WHERE n < 20 ORDER BY n")
+    monkeypatch.setattr(requests, "MANY_ROWS", 10)
+    query(session, "DELETE FROM u WHERE id = 0")
+    assert awaited == ["u"] and query(session, "SELECT COUNT(*) FROM u") == [(0,)]
 
 
 def test_all_transactions_share_the_limit(server, session):
