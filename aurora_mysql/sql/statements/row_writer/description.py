@@ -45,9 +45,12 @@ class TableDescription:
         self._postpones = ctx.postponed_keys is not None
         self.normalizers: list[Callable[[Row], Key]] = []
         self.searches: list[Search | Index] = []
+        #: The foreign keys of the `searches` that look for children.
+        self.child_searches: dict[int, tuple[Table, ForeignKey]] = {}
         table = writer.table
         initial = [writer.get_initial_value(column, ctx.settings) for column in writer.columns]
         self.children = () if table.temporary else list_children(catalog, ctx, table)
+        self.has_delete_actions = any(key.on_delete in _ACTIONS for _, key in self.children)
         indexed = {name.lower() for index in table.indexes for name in index.columns}
         auto = None if writer.auto is None else [writer.auto_position, max_auto_increment(writer.auto)]
         definition = {
@@ -148,6 +151,7 @@ class TableDescription:
         }
 
     def _describe_child(self, child: Table, key: ForeignKey) -> Data:
+        self.child_searches[len(self.searches)] = child, key
         return self._describe_link(key, (self._table, key.ref_columns), (child, key.columns), is_parent=False)
 
     def _describe_link(

@@ -28,6 +28,7 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
+from aurora_mysql.sql.statements.row_writer.childless_parents import ChildlessParents, find_childless
 from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
 from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
@@ -85,6 +86,8 @@ class RowWriter:
         self._unstored: set[int] = set()
         #: For some unique indexes, locked values that no committed row has.
         self._free_values: dict[str, set[Key]] = {}
+        #: While the `_inputs` are deleted, those without children, by the number of the search.
+        self._childless: dict[int, ChildlessParents] | None = None
         self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
         self._options = WriterOptions(
             ctx.found_rows_flag,
@@ -131,7 +134,7 @@ class RowWriter:
         for part in _split(inputs):
             if self._input_count >= MANY_ROWS:
                 await escalate_locks(self.tx, *self.writer.related.values())
-            self._inputs = part
+            self._inputs, self._childless = part, {} if operation == "delete" else None
             step = self.native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
             while True:
                 if self._time_slice.is_over():
@@ -199,10 +202,22 @@ class RowWriter:
 
     async def _on_find(self, writer: TableWriter, call: int, table_id: int, values: Row) -> Rows:
         await self._prepare_lookup(writer.related[table_id])
+        if table_id in self._unstored and await self._is_known_childless(writer, call, values):
+            return ()
         search = describe_table(writer, self.ctx).searches[call]
         if not isinstance(search, Index):
             return await search(self.tx, values)
         return await self._find_unique(writer.table, search, writer.normalize(search, values))
+
+    async def _is_known_childless(self, writer: TableWriter, call: int, values: Row) -> bool:
+        description, rows = describe_table(writer, self.ctx), self._inputs
+        if self._childless is None or writer is not self.writer or isinstance(rows, LiteralRows) or len(rows) == 1:
+            return False
+        if writer.triggers or description.has_delete_actions:  # these could write a child after the search
+            return False
+        if call not in self._childless:
+            self._childless[call] = await find_childless(self.tx, self.plan, *description.child_searches[call], rows)
+        return self._childless[call].includes(self.tx, values)
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
         table = writer.related[table_id]
