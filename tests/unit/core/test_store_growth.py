@@ -1,5 +1,6 @@
 """Test the store's space and page reads with random text keys, after a load and after bulk writes."""
 
+import os
 import random
 import tempfile
 import uuid
@@ -25,9 +26,20 @@ def parts():
 
 
 @pytest.fixture
-def store(tmp_path):
-    with tempfile.TemporaryFile(dir=tmp_path) as file:
-        return Store(file, b"", 16 << 20, 1 << 30)
+def file(tmp_path):
+    with tempfile.TemporaryFile(dir=tmp_path) as opened:
+        yield opened
+
+
+@pytest.fixture
+def store(file):
+    return Store(file, b"", 16 << 20, 1 << 30)
+
+
+def measure_row_bytes(store, file):
+    """The file has holes, so its length says little."""
+    store.save("volume", [], False)
+    return os.fstat(file.fileno()).st_blocks * 512 / (PARTS * PART_ROWS)
 
 
 def load(table, parts, directory):
@@ -45,10 +57,10 @@ def assert_searchable(table, parts):
     assert [table.get((row[0].lower(),), PARTS)[0] for row in expected] == expected
 
 
-def test_a_load_sorts_its_rows_and_stores_them_compactly(store, parts, tmp_path):
+def test_a_load_sorts_its_rows_and_stores_them_compactly(store, file, parts, tmp_path):
     table = store.create_table(SCHEMA)
     load(table, parts, tmp_path)
-    assert store.pages_read < PARTS * PART_ROWS // 8 and store.file_bytes < 450 * PARTS * PART_ROWS
+    assert store.pages_read < PARTS * PART_ROWS // 8 and measure_row_bytes(store, file) < 450
     assert_searchable(table, parts)
 
 
@@ -57,7 +69,7 @@ def test_a_load_finds_a_duplicate_in_another_sorted_run(store, parts, tmp_path):
         load(store.create_table(SCHEMA), [*parts, parts[0][:1]], tmp_path)
 
 
-def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, parts, tmp_path):
+def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, file, parts, tmp_path):
     table, records = store.create_table(SCHEMA), Records()
     load(table, [], tmp_path)
     for lsn, rows in enumerate(parts, 1):
@@ -68,4 +80,4 @@ def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, parts
     assert_searchable(table, parts)
     while store.merge(quiet_s=0):
         assert_searchable(table, parts)
-    assert not store.unmerged_partitions and store.file_bytes < 650 * PARTS * PART_ROWS
+    assert not store.unmerged_partitions and measure_row_bytes(store, file) < 560
