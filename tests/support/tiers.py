@@ -47,6 +47,7 @@ SMOKE = (
     "tests/cluster/test_temporary_cluster.py::test_reset_undoes_what_a_test_left_behind",
     # SQL, transactions and schema changes
     "tests/cluster/test_events.py",
+    "tests/unit/engine/rowstore/test_schema_changes.py::test_bulk_writes_keep_a_table_in_the_store",
     "tests/cluster/test_online_alter.py::test_next_writer_drops_the_copy",
     "tests/cluster/test_persisted_variables.py",
     "tests/unit/sql/plan/test_chosen_locks.py::test_only_the_chosen_plan_takes_locks",
