@@ -63,9 +63,12 @@ class BucketRecord:
     def __init__(self, location: ChunkLocation, read_index: ReadIndex) -> None:
         self._location, self._read_index = location, read_index
 
-    def read_summary(self) -> BucketSummary | None:
-        """Return the summary, or None if the cluster has no bucket or has not checked it yet."""
-        if (values := self._read_document(_SUMMARY_KEY, BucketSummary)) is None:
+    def read_summary(self, *, require_quorum: bool = False) -> BucketSummary | None:
+        """Return the summary, or None if the cluster has no bucket or has not checked it yet.
+
+        Pass `require_quorum` before a deletion. It raises StorageError if too few zones can be read.
+        """
+        if (values := self._read_document(_SUMMARY_KEY, BucketSummary, require_quorum)) is None:
             return None
         shortening = values.pop("shortening", None)
         lists: dict[str, Any] = {name: tuple(value) for name, value in values.items() if isinstance(value, list)}
@@ -117,10 +120,10 @@ class BucketRecord:
         """Remove the copies of a manifest. Raises StorageError if so many remain that it would be uploaded again."""
         self._require_quorum(lambda zone: zone.remove(_to_key(kind, name)))
 
-    def _read_document(self, key: str, kind: type) -> dict[str, Any] | None:
+    def _read_document(self, key: str, kind: type, require_quorum: bool = False) -> dict[str, Any] | None:
         """Return the fields of the dataclass `kind` from the newest intact copy."""
         documents = []
-        for data in self._read_copies(key):
+        for data in self._read_copies(key, require_quorum):
             try:
                 document = json.loads(data)
                 documents.append((int(document["written_us"]), dict(document["values"])))
@@ -131,8 +134,9 @@ class BucketRecord:
         _, values = max(documents, key=lambda document: document[0])
         return {one.name: values[one.name] for one in fields(kind) if one.name in values}
 
-    def _read_copies(self, key: str) -> list[bytes]:
-        return list(filter(None, self._ask_zones(lambda zone: zone.read(key)))) if self._location.is_bucket else []
+    def _read_copies(self, key: str, require_quorum: bool = False) -> list[bytes]:
+        ask = self._require_quorum if require_quorum else self._ask_zones
+        return list(filter(None, ask(lambda zone: zone.read(key)))) if self._location.is_bucket else []
 
     def _write_document(self, key: str, values: dict[str, Any]) -> None:
         data = json.dumps({"written_us": time.time_ns() // 1000, "values": values}).encode()

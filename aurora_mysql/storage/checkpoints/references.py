@@ -8,7 +8,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.checkpoints.bucket_record import BucketRecord
@@ -41,7 +41,7 @@ def read_other_checkpoints(manifests: Manifests, record: BucketRecord, known: It
     """Return states with the chunks of all checkpoints other than the `known` ones. Raises StorageError.
 
     A damaged checkpoint stays until it expires, which may take weeks. It therefore retains only the chunks that its
-    bytes still name, and doesn't stop garbage collection as a damaged snapshot does.
+    bytes still name, and stops garbage collection only if one of them is an unreadable index chunk.
     """
     names, states = manifests.list_all(CHECKPOINTS, require_quorum=True) | record.list_names(CHECKPOINTS), []
     for name in names - {to_manifest_name(checkpoint.lsn) for checkpoint in known}:
@@ -51,6 +51,8 @@ def read_other_checkpoints(manifests: Manifests, record: BucketRecord, known: It
             documents = manifests.read_documents(CHECKPOINTS, name)
         except OSError as error:
             raise UnreadableManifestError(f"the manifest of the checkpoint {name} can't be read: {error}") from error
+        if copy is None and not documents:
+            raise UnreadableManifestError(f"the manifest of the checkpoint {name} is listed, but can't be read")
         for document in documents:
             digests = tuple(digest.decode() for digest in _DIGEST.findall(document))
             chunks = IndexedNames(digests, 0, refuse_read) if _INDEX_KEYS.search(document) else digests
@@ -58,13 +60,10 @@ def read_other_checkpoints(manifests: Manifests, record: BucketRecord, known: It
     return states
 
 
-def iter_references(
-    states: Sequence[Checkpoint], read: ReadIndex, may_skip: Callable[[str, StorageError], bool]
-) -> Iterator[set[str]]:
-    """Yield all chunks of the `states`, one part of their files at a time. A shared index chunk is read once.
+def iter_known_references(states: Sequence[Checkpoint], read: ReadIndex) -> Iterator[set[str]]:
+    """Yield the chunks of the `states`, one part of their files at a time. Raises ChunkUnavailableError.
 
-    Raises:
-        UnreadableManifestError: an index chunk can't be read, and `may_skip` returns False for its name and error.
+    The result has a lost index chunk, but not the chunks that it names. It is for checks, and never permits a deletion.
     """
     yield {name for state in states for name in state.listed_chunks}
     for versions in itertools.zip_longest(*(get_index(state.chunks) for state in states)):
@@ -72,9 +71,10 @@ def iter_references(
         for version in set(filter(None, versions)):
             try:
                 names.update(decode_part(read(version)))
-            except StorageError as error:
-                if not may_skip(version, error):
-                    raise UnreadableManifestError(f"an index chunk can't be read: {error}") from error
+            except ChunkUnavailableError:
+                raise
+            except StorageError:
+                continue  # the caller reports the index chunk when it checks that name
         yield names
         yield_gil()
 

@@ -5,9 +5,8 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterable
 
-from aurora_mysql.errors import ChunkUnavailableError, StorageError
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS, SNAPSHOTS, manifest_name
-from aurora_mysql.storage.checkpoints.references import SortedNames, iter_references
+from aurora_mysql.storage.checkpoints.references import SortedNames, iter_known_references
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import ARCHIVE_PREFIX
 from aurora_mysql.storage.chunks.manifest import Checkpoint, encode_manifest
@@ -53,11 +52,8 @@ class StoreRepair:
             return ARCHIVE_PREFIX if any(store.archive.list_ranges()) else ""
 
     def _read_references(self) -> None:
-        def is_lost(_: str, error: StorageError) -> bool:
-            return not isinstance(error, ChunkUnavailableError)  # the scrub reports it when it reaches its name
-
         if (states := [*self._store.all(), *self._store.snapshots()]) != self._states:
-            self._names = SortedNames(iter_references(states, self._store.chunks.read_index, is_lost))
+            self._names = SortedNames(iter_known_references(states, self._store.chunks.read_index))
             self._states = states
 
     def _is_needed(self, name: str) -> bool:

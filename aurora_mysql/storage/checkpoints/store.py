@@ -139,11 +139,12 @@ class CheckpointStore:
         """
         with self.lock("alone") as check:
             checkpoints = self._read_checkpoints()
-            needed = sorted(checkpoint.lsn for checkpoint in checkpoints if checkpoint.is_verified)[-MIN_CHECKPOINTS:]
+            needed = sorted(one.lsn for one in checkpoints if one.is_verified)[-MIN_CHECKPOINTS:]
             if len(needed) < MIN_CHECKPOINTS:
                 return 0
-            proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=None)
-            older = sorted(one.lsn for one in checkpoints if one.lsn < needed[0] and one.lsn != proved_lsn)
+            proved_lsn = max((one.lsn for one in checkpoints if one.proved), default=-1)
+            lsns = {one.lsn for one in checkpoints} | {lsn for lsn in self._list_lsns() if lsn < proved_lsn}
+            older = sorted(lsn for lsn in lsns if lsn < needed[0] and lsn != proved_lsn)
             if dropped := self._drop(older[: (len(older) + 1) // 2]):
                 self.collector.collect(check, self._read_checkpoints())
         return dropped
@@ -188,7 +189,8 @@ class CheckpointStore:
 
     def check_history(self) -> None:
         """Raise StorageError if the bucket has foreign objects, which may be the last copy of acknowledged commits."""
-        if conflict := self._read_summary().conflict or (OTHER_HISTORY if self.list_foreign() else ""):
+        summary = self._read_summary(require_quorum=True)
+        if conflict := summary.conflict or (OTHER_HISTORY if self.list_foreign() else ""):
             raise StorageError(conflict)
 
     def newest_lsn(self) -> int:
@@ -280,8 +282,7 @@ class CheckpointStore:
     def snapshots(self) -> list[Checkpoint]:
         """Return every readable snapshot, sorted by name."""
         self.location.refresh()
-        by_name = self.manifests.read_all(SNAPSHOTS, None)
-        return [by_name[name] for name in sorted(by_name)]
+        return [snapshot for _, snapshot in sorted(self.manifests.read_all(SNAPSHOTS, None).items())]
 
     def snapshot(self, name: str) -> Checkpoint:
         """Return the named snapshot. Raises StorageError if there is none."""
@@ -469,8 +470,8 @@ class CheckpointStore:
         self.manifests.drop(CHECKPOINTS, keys.__contains__)
         return len(keys)
 
-    def _read_summary(self) -> BucketSummary:
-        return self.record.read_summary() or BucketSummary()
+    def _read_summary(self, *, require_quorum: bool = False) -> BucketSummary:
+        return self.record.read_summary(require_quorum=require_quorum) or BucketSummary()
 
     def _select_own(self, checkpoints: Iterable[Checkpoint]) -> list[Checkpoint]:
         own = [one for one in checkpoints if one.cluster_id == self.cluster_id]

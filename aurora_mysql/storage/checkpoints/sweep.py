@@ -15,7 +15,7 @@ from contextlib import suppress
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.manifests import CHECKPOINTS
-from aurora_mysql.storage.checkpoints.references import SortedNames, iter_references
+from aurora_mysql.storage.checkpoints.references import SortedNames, iter_known_references
 from aurora_mysql.storage.checkpoints.retention import compute_listing_interval_s
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.chunks.blob_store import log_level_for
@@ -80,7 +80,7 @@ class Sweeper:
         """Return the chunks of all manifests and pins, and the interval in seconds at which to list so many."""
         with self._store.lock("alone"):
             states = self._store.read_retained().states
-        names = SortedNames(iter_references(states, self._store.chunks.read_index, lambda *_: True))
+        names = SortedNames(iter_known_references(states, self._store.chunks.read_index))
         return names, compute_listing_interval_s(states)
 
     def _sweep_directory(self, prefix: str, referenced: SortedNames) -> tuple[int, set[str]]:

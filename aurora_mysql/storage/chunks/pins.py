@@ -46,9 +46,14 @@ class Pins:
 
         Raises:
             CorruptRecordError: a live pin is unreadable, so the chunks that it protects are unknown.
+            OSError: the pins can't be listed.
         """
         pinned: list[Checkpoint] = []
-        for path in self._directory.glob("*.json"):
+        try:  # `glob` would take a directory that it can't read for an empty one
+            paths = [path for path in self._directory.iterdir() if path.suffix == ".json"]
+        except FileNotFoundError:
+            return pinned
+        for path in paths:
             with _open_if_exists(path) as descriptor:
                 if descriptor is None:
                     continue

@@ -9,8 +9,10 @@ import pytest
 
 from aurora_mysql.backup.export import export_snapshot, import_snapshot
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
+from aurora_mysql.storage.checkpoints import collector
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from aurora_mysql.storage.checkpoints.sweep import Sweeper
 from aurora_mysql.storage.chunks import index
@@ -124,6 +126,55 @@ def test_a_lost_chunk_is_found_and_stored_again(instance, fault, is_index):
     instance.checkpoint()
     instance.assert_exact()
     assert not instance.store.loss_marker.is_set()
+
+
+@pytest.mark.parametrize("is_permanent", [False, True])
+def test_an_old_checkpoint_with_an_unreadable_index_keeps_its_chunks_until_it_expires(instance, caplog, is_permanent):
+    store, old, content = instance.store, instance.checkpoint(), bytes(instance.model.content)
+    instance.checkpoint()
+    paths = instance.root.glob(f"volume/*/{to_object_key(old.chunks.index_chunks[0])}")
+    replicas, stored = {path: path.read_bytes() for path in paths}, store.chunks.list_stored()
+    for path in replicas:
+        path.write_bytes(b"rot")
+    Sweeper(store).sweep_if_due()
+    store.collect()
+    assert store.chunks.list_stored() == stored and not store.loss_marker.is_set()
+    assert "an index chunk of the checkpoint at LSN 1 can't be read" in caplog.text
+    if not is_permanent:
+        for path, data in replicas.items():
+            path.write_bytes(data)
+        assert read_checkpoint(store, store.all()[-1]) == content
+    instance.checkpoint()
+    store.collect_candidates()
+    instance.assert_exact()
+
+
+def test_a_collection_that_spans_checkpoints_keeps_a_chunk_that_is_used_again(instance, monkeypatch):
+    monkeypatch.setattr(collector, "_READS_PER_CHECKPOINT", 1)
+    store = instance.store
+    instance.model.write_page(120)
+    instance.checkpoint()
+    orphan, reused = store.chunks.put(b"orphan"), store.chunks.put(b"reused")
+    store.collector.add_candidates(map(to_object_key, (orphan, reused)))
+    instance.checkpoint()
+    assert orphan in store.chunks.list_stored()
+    with store.pin_chunks(store.name_lists.put([reused] * 3, {}, 3, ())):
+        for _ in range(5):
+            instance.checkpoint()
+        assert store.chunks.list_stored() & {orphan, reused} == {reused}
+
+
+def test_nothing_is_collected_while_the_record_of_a_bucket_is_unreadable(tmp_path, monkeypatch):
+    def fail(_):
+        raise OSError("the disk fails")
+
+    with simulate_database(tmp_path, 16, has_bucket=True) as database:
+        orphan = database.store.chunks.put(b"of another history")
+        for zone in database.store.location.zones:
+            monkeypatch.setattr(zone, "read", lambda key, read=zone.read: (fail if "summary" in key else read)(key))
+        with pytest.raises(StorageError, match="record of the bucket"):
+            database.store.collect()
+        assert orphan in database.store.chunks.list_stored()
 
 
 def test_the_sweep_removes_orphans_and_fills_a_zone_that_was_away(instance):
