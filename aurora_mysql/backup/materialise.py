@@ -162,22 +162,30 @@ class RestoredFile:
         self._connection.close()
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser()
+def start_replay_process(parser: argparse.ArgumentParser) -> tuple[argparse.Namespace, BackupHistory]:
+    """Set up a subprocess that replays redo. Parse the common options with those of `parser`, and read the root key."""
     parser.add_argument("--data-dir", type=Path, required=True)
     parser.add_argument("--cluster-id", required=True)
-    parser.add_argument("--vdl", type=int, required=True)
-    parser.add_argument("--until-us", type=int, required=True)
-    parser.add_argument("--file", type=Path, required=True)
+    parser.add_argument("--vdl", "--lsn", type=int, required=True)
     parser.add_argument("--medium", type=ChunkBackend.from_json, default=ChunkBackend())
-    parser.add_argument("--threads", type=int, default=1)
     parser.add_argument("--memory-bytes", type=int, default=512 << 20)
     options = parser.parse_args()
+    hide_pandas()
+    keep_files_private()
     root = RootKey.from_line(sys.stdin.buffer.readline())
     if root is not None:
         disable_core_dumps()
     os.nice(5)  # the running cluster has priority
-    history = BackupHistory(options.data_dir, options.cluster_id, options.vdl, options.medium, root)
+    return options, BackupHistory(options.data_dir, options.cluster_id, options.vdl, options.medium, root)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--until-us", type=int, required=True)
+    parser.add_argument("--file", type=Path, required=True)
+    parser.add_argument("--threads", type=int, default=1)
+    options, history = start_replay_process(parser)
+    root = history.store.root
     try:
         with history.at(options.until_us) as state:
             materialise(state, options.file, threads=options.threads, memory_bytes=options.memory_bytes, root=root)
@@ -193,6 +201,4 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    hide_pandas()
-    keep_files_private()
     sys.exit(main())

@@ -18,9 +18,7 @@ from functools import partial
 from pathlib import Path
 
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
-from aurora_mysql.backup.materialise import replay
-from aurora_mysql.encryption.core_dumps import disable_core_dumps
-from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.backup.materialise import replay, start_replay_process
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.errors import StorageError
 from aurora_mysql.sql.functions.bootstrap import bootstrap
@@ -28,13 +26,10 @@ from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.fetcher import ChunkFetcher
 from aurora_mysql.storage.cache.upload import upload_checkpoint
 from aurora_mysql.storage.cache.worker import CacheWorker
-from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.retention import Retention, list_changed_chunks
 from aurora_mysql.storage.checkpoints.store import Checkpoint
-from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redacted_traceback
 from aurora_mysql.util.threads import start_thread
-from aurora_mysql.util.unused_packages import hide_pandas
 from replicas.proof import verify_checkpoint
 
 
@@ -82,30 +77,19 @@ def _exit_with_parent() -> None:
 
 def main() -> int:
     parser = argparse.ArgumentParser()
-    parser.add_argument("--data-dir", type=Path, required=True)
     parser.add_argument("--directory", type=Path, required=True)
-    parser.add_argument("--cluster-id", required=True)
-    parser.add_argument("--medium", type=ChunkBackend.from_json, required=True)
     parser.add_argument("--window-s", type=float, required=True)
-    for name in ("--lsn", "--memory-bytes", "--cache-bytes"):
-        parser.add_argument(name, type=int, required=True)
-    options = parser.parse_args()
-    root = RootKey.from_line(sys.stdin.buffer.readline())
-    if root is not None:
-        disable_core_dumps()
+    parser.add_argument("--cache-bytes", type=int, required=True)
+    options, history = start_replay_process(parser)
     start_thread(_exit_with_parent, "watch-parent")
-    os.nice(5)  # the running cluster has priority
-    history = BackupHistory(options.data_dir, options.cluster_id, options.lsn, options.medium, root)
     history.store.retention = Retention(options.window_s)
     try:
         publish_continuation(history, options.directory, options.memory_bytes, options.cache_bytes)
     except Exception as error:
-        print(repr(error) if root is None else redacted_traceback(error), file=sys.stderr)
+        print(repr(error) if history.store.root is None else redacted_traceback(error), file=sys.stderr)
         return 1
     return 0
 
 
 if __name__ == "__main__":
-    hide_pandas()
-    keep_files_private()
     sys.exit(main())
