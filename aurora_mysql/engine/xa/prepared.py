@@ -22,29 +22,30 @@ class PreparedTransaction:
     """Keeps other transactions waiting, also those of the session that began it, until it is committed or rolled back.
 
     Attributes:
-        changes: the rows that XA COMMIT logs.
+        changes: the rows that XA COMMIT logs, unless they are in `piece_count` pieces.
         is_in_flight: the commit that prepares or ends the transaction is not decided yet.
         weight, size_bytes: the number of its stored rows and locks, and their size before compression.
     """
 
-    def __init__(self, engine: EngineState, xid: Xid, handle: _native.Transaction | None = None) -> None:
-        session = NoSession()
+    def __init__(
+        self, engine: EngineState, xid: Xid, session: NoSession, handle: _native.Transaction | None = None
+    ) -> None:
         handle = handle or _native.Transaction(engine.native.core, session.session_id, "REPEATABLE-READ", False, False)
         handle.deactivate()
         handle.change_session(session.session_id)
         self.xid, self.transaction = xid, Transaction(engine, session, handle)
         self.changes: Sequence[TableChange] = ()
         self.is_in_flight = False
-        self.weight = self.size_bytes = 0
+        self.weight = self.size_bytes = self.piece_count = 0
 
     async def restore(self, state: PreparedState) -> None:
         """Rebuild the rows and locks that an earlier writer stored."""
         tx = self.transaction
         engine, time_slice = tx.engine, TimeSlice(tx.ctx)
-        # Only a release without XA, as the writer during an upgrade, can have dropped or rebuilt a table.
-        self.changes = [change for change in state.changes if change.table_id in engine.catalog.tables_by_id]
-        if len(self.changes) < len(state.changes):
-            log.error("a table of the prepared transaction %r no longer exists; its rows are lost", self.xid)
+        self.changes, self.piece_count = self.select_applicable(state.changes), state.piece_count
+        for table_id, key in state.hidden_keys:
+            if (table := engine.catalog.tables_by_id.get(table_id)) is not None:
+                engine.auto_increment.reserve_hidden_key(table, key)
         conflicts = 0
         for locks in (state.locks, self._write_changes()):
             for resource, mode in locks:
@@ -52,7 +53,14 @@ class PreparedTransaction:
                 if time_slice.is_over():
                     await time_slice.yield_now()
         if conflicts:
-            log.error("the prepared transaction %r shares %d locks with another one", self.xid, conflicts)
+            log.error("the prepared transaction %r lacks %d locks that a session holds", self.xid, conflicts)
+
+    def select_applicable(self, changes: Sequence[TableChange]) -> list[TableChange]:
+        # Only a release without XA, as the writer during an upgrade, can have dropped or rebuilt a table.
+        kept = [change for change in changes if change.table_id in self.transaction.engine.catalog.tables_by_id]
+        if len(kept) < len(changes):
+            log.error("a table of the prepared transaction %r no longer exists; its rows are lost", self.xid)
+        return kept
 
     def _write_changes(self) -> Iterator[HeldLock]:
         """Put the changes into the write set, and yield the locks of their keys.

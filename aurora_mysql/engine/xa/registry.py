@@ -2,22 +2,35 @@
 
 XA PREPARE commits one row into an internal table (record.py). XA COMMIT deletes that row and writes the transaction's
 rows in one commit, and XA ROLLBACK only deletes it. A new writer reads the table before it accepts writes.
+
+A large transaction's rows go into a second table (pieces.py), which only XA COMMIT reads. A new writer locks its whole
+tables instead of its rows, so that a failover takes no longer for a larger transaction.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.large_writes import spill_rows
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.branch import Xid
+from aurora_mysql.engine.xa.pieces import (
+    PIECES_TABLE_KEY,
+    build_pieces,
+    build_removal,
+    define_pieces_table,
+    read_pieces,
+)
 from aurora_mysql.engine.xa.prepared import PreparedTransaction
 from aurora_mysql.engine.xa.record import (
     STORED_MODES,
@@ -25,6 +38,7 @@ from aurora_mysql.engine.xa.record import (
     HeldLock,
     PreparedState,
     decode_state,
+    define_xa_table,
     encode_state,
 )
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -34,14 +48,20 @@ from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
 
-#: The maximum size of a prepared transaction's encoded rows and locks, before compression.
+#: The internal tables, with the functions that define them.
+XA_TABLES = {XA_TABLE_KEY: define_xa_table, PIECES_TABLE_KEY: define_pieces_table}
+MAX_PREPARED = 10_000
+#: A transaction is large if its encoded rows and locks exceed this size before compression.
 MAX_STATE_BYTES = 32 << 20
-#: Rows of this many times the limit are refused before they are encoded in memory.
+#: Rows of this many times that size are not even encoded in memory.
 _MAX_SHRINKAGE = 2
-#: Limits for all prepared transactions together. A new writer must restore them well within the promotion's timeout.
-MAX_PREPARED, MAX_TOTAL_ROWS, MAX_TOTAL_BYTES = 10_000, 500_000, 256 << 20
+#: It also counts as large beyond these totals, since a new writer must restore the others within its promotion.
+MAX_TOTAL_ROWS, MAX_TOTAL_BYTES = 500_000, 256 << 20
+#: A large transaction's write set moves to disk from this size on, because it may stay prepared for long.
+_SPILL_FROM_BYTES = 1 << 20
 #: The locks that are stored: on rows, unique values, tables and metadata. As in InnoDB, gap locks are not.
 _STORED_LOCKS = ("r", "u", "t", "m")
+_WHOLE_TABLE_MODES: dict[LockMode, LockMode] = {"IS": "S", "IX": "X"}
 
 
 class XaRegistry:
@@ -74,45 +94,56 @@ class XaRegistry:
         return prepared is not None and prepared.xid == xid
 
     async def prepare(self, ctx: ClientSession, transaction: Transaction, xid: Xid) -> list[TableChange]:
-        """Make `transaction` durable but not visible, and return its changes of temporary tables. The internal table
+        """Make `transaction` durable but not visible, and return its changes of temporary tables. The `XA_TABLES`
         must exist.
 
         Raises:
-            MySQLError: 1402 if a limit is exceeded, or an error of `CommitLog.commit`. The transaction is rolled back,
-                unless the error says that the outcome is unknown.
+            MySQLError: 1402 if too many are prepared, or an error of `CommitLog.commit`. The transaction is rolled
+                back, unless the error says that the outcome is unknown.
         """
         engine, table = self._engine, self._engine.catalog.tables[XA_TABLE_KEY]
         try:
             await transaction.use_table(table)
             await self._wait_until_writable(ctx)
             changes, temporary = await transaction.freeze()
-            self._check_limits(transaction.handle.rows_written, sum(map(measure_change, changes)) // _MAX_SHRINKAGE)
-            locks = await _list_stored_locks(transaction)
-            data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
-            weight = transaction.handle.rows_written + len(locks)
-            self._check_limits(weight, size_bytes)
+            pieces: list[TableChange] = []
+            if (encoded := await self._try_encode_inline(transaction, changes)) is None:
+                pieces = await build_pieces(transaction, xid, changes)
+                encoded = await _encode_large(transaction, changes, pieces)
+                await self._wait_until_writable(ctx)
+            if len(self._prepared) >= MAX_PREPARED:
+                raise _limit_error(f"{MAX_PREPARED} transactions are prepared already")
         except BaseException:
             transaction.discard()
             raise
-        prepared = self._prepared[xid.key] = PreparedTransaction(engine, xid, transaction.handle)
-        prepared.changes, prepared.weight, prepared.size_bytes = changes, weight, size_bytes
+        prepared = self._prepared[xid.key] = PreparedTransaction(engine, xid, NoSession(), transaction.handle)
+        data, prepared.size_bytes, prepared.weight = encoded
+        prepared.changes, prepared.piece_count = () if pieces else changes, _count_pieces(pieces)
         row = TableChange(table.id, [(xid.key, xid.format_id, data)], (), RowsBefore())
         # The next writer must not hand out the AUTO_INCREMENT values of the prepared rows.
         counters = engine.auto_increment.unlogged_counters([change.table_id for change in changes])
-        await self._log(ctx, prepared, Commit(changes=[row], counters=counters), is_end=False)
+        await self._log(ctx, prepared, Commit(changes=[*pieces, row], counters=counters), is_end=False)
         return temporary
 
-    def _check_limits(self, weight: int, size_bytes: int) -> None:
-        """Raise 1402 if there is no room for one more transaction. `weight` counts its rows and locks."""
+    async def _try_encode_inline(
+        self, transaction: Transaction, changes: Sequence[TableChange]
+    ) -> tuple[bytes, int, int] | None:
+        """Return the state with all rows and locks, its raw size and its weight, or None for a large transaction."""
+        rows = transaction.handle.rows_written
+        if not self._fits_inline(rows, sum(map(measure_change, changes)) // _MAX_SHRINKAGE):
+            return None
+        locks = await _list_stored_locks(transaction, _STORED_LOCKS)
+        data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
+        return (data, size_bytes, rows + len(locks)) if self._fits_inline(rows + len(locks), size_bytes) else None
+
+    def _fits_inline(self, weight: int, size_bytes: int) -> bool:
+        """Return whether a new writer can restore one more transaction. `weight` counts its rows and locks."""
         others = self._prepared.values()
-        if size_bytes > MAX_STATE_BYTES:
-            raise _limit_error(f"its rows and locks exceed {MAX_STATE_BYTES >> 20} MiB")
-        if len(others) >= MAX_PREPARED:
-            raise _limit_error(f"{MAX_PREPARED} transactions are prepared already")
-        if weight + sum([other.weight for other in others]) > MAX_TOTAL_ROWS:
-            raise _limit_error(f"the prepared transactions would have more than {MAX_TOTAL_ROWS} rows and locks")
-        if size_bytes + sum([other.size_bytes for other in others]) > MAX_TOTAL_BYTES:
-            raise _limit_error(f"the prepared transactions would exceed {MAX_TOTAL_BYTES >> 20} MiB")
+        return (
+            size_bytes <= MAX_STATE_BYTES
+            and weight + sum([other.weight for other in others]) <= MAX_TOTAL_ROWS
+            and size_bytes + sum([other.size_bytes for other in others]) <= MAX_TOTAL_BYTES
+        )
 
     async def end(self, ctx: ClientSession, xid: Xid, *, commit: bool) -> None:
         """Commit or roll back a prepared transaction. After an error, it is still prepared or its end is in flight.
@@ -128,7 +159,24 @@ class XaRegistry:
         if prepared.is_in_flight:
             raise mysql_error(1399, "IN DOUBT")
         removal = TableChange(self._engine.catalog.tables[XA_TABLE_KEY].id, (), [(xid.key,)])
-        await self._log(ctx, prepared, Commit(changes=[*(prepared.changes if commit else ()), removal]), is_end=True)
+        changes = prepared.changes if commit else ()
+        if prepared.piece_count:
+            prepared.is_in_flight = True
+            try:
+                changes = await self._build_large_end(prepared, commit=commit)
+                await self._wait_until_writable(ctx)
+            finally:
+                prepared.is_in_flight = False
+        await self._log(ctx, prepared, Commit(changes=[*changes, removal]), is_end=True)
+
+    async def _build_large_end(self, prepared: PreparedTransaction, *, commit: bool) -> list[TableChange]:
+        """Return the changes that delete a transaction's pieces, and with `commit` write its rows."""
+        engine, xid, count = self._engine, prepared.xid, prepared.piece_count
+        removal = await build_removal(engine.catalog.tables[PIECES_TABLE_KEY], xid, count, engine.directory)
+        if not commit:
+            return removal
+        async with self._begin_reading() as reading:
+            return prepared.select_applicable(await read_pieces(reading, xid, count)) + removal
 
     async def _wait_until_writable(self, ctx: ClientSession) -> None:
         engine = self._engine
@@ -167,9 +215,11 @@ class XaRegistry:
         if table is not None and table.id in self._engine.crashed:
             log.error("the table of prepared XA transactions is damaged; they can't be recovered")
             return
+        # A session's locks never conflict, so a large transaction can lock a table in which another one has rows.
+        session = NoSession()
         for key, format_id, data in await self._read_table("xid, format_id, state"):
             xid = Xid.from_key(key, format_id)
-            prepared = self._prepared[key] = PreparedTransaction(self._engine, xid)
+            prepared = self._prepared[key] = PreparedTransaction(self._engine, xid, session)
             state, prepared.size_bytes = await asyncio.to_thread(decode_state, data, yield_gil)
             await prepared.restore(state)
             prepared.weight = prepared.transaction.handle.rows_written + len(state.locks)
@@ -177,25 +227,46 @@ class XaRegistry:
             log.info("recovered %d prepared XA transactions", len(self._prepared))
 
     async def _read_table(self, columns: str) -> Sequence[Row]:
-        engine = self._engine
-        table = engine.catalog.tables.get(XA_TABLE_KEY)
+        table = self._engine.catalog.tables.get(XA_TABLE_KEY)
         if table is None:
             return []
-        session = NoSession()
+        async with self._begin_reading() as reading:
+            sql = f"SELECT {columns} FROM {table.physical_name} ORDER BY xid"
+            return (await run_query(reading, sql, tables=[table])).rows
+
+    @asynccontextmanager
+    async def _begin_reading(self) -> AsyncIterator[Transaction]:
+        engine, session = self._engine, NoSession()
         handle = _native.Transaction(engine.native.core, session.session_id, "READ-COMMITTED", True, True)
         reading = Transaction(engine, session, handle)
         try:
-            return (
-                await run_query(reading, f"SELECT {columns} FROM {table.physical_name} ORDER BY xid", tables=[table])
-            ).rows
+            yield reading
         finally:
             await reading.rollback()
 
 
-async def _list_stored_locks(transaction: Transaction) -> list[HeldLock]:
+def _count_pieces(pieces: Sequence[TableChange]) -> int:
+    return sum([len(change.upserts) for change in pieces])
+
+
+async def _encode_large(
+    transaction: Transaction, changes: Sequence[TableChange], pieces: Sequence[TableChange]
+) -> tuple[bytes, int, int]:
+    """Return the state of a transaction whose `changes` are in `pieces`, its raw size and its weight."""
+    engine, held = transaction.engine, await _list_stored_locks(transaction, ("t", "m"))
+    if sum(map(measure_change, changes)) >= _SPILL_FROM_BYTES:
+        await spill_rows(transaction)
+    locks = [(resource, _WHOLE_TABLE_MODES.get(mode, mode) if resource[0] == "t" else mode) for resource, mode in held]
+    tables = [engine.catalog.tables_by_id[table_id] for table_id in {change.table_id for change in changes}]
+    keyless = [table for table in tables if engine.keys_of(table).has_hidden_key]
+    hidden_keys = [(table.id, engine.auto_increment.next_hidden_key(table)) for table in keyless]
+    return *encode_state(PreparedState((), locks, _count_pieces(pieces), hidden_keys), lambda: None), len(locks)
+
+
+async def _list_stored_locks(transaction: Transaction, kinds: Sequence[str]) -> list[HeldLock]:
     locks, time_slice = list[HeldLock](), TimeSlice(NoSession())
     for entry in list_held(transaction.engine.locks, transaction.id):
-        if entry.resource[0] in _STORED_LOCKS:
+        if entry.resource[0] in kinds:
             locks.append((entry.resource, STORED_MODES[entry.mode]))
         if time_slice.is_over():
             await time_slice.yield_now()

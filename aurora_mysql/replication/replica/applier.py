@@ -20,7 +20,7 @@ from aurora_mysql.engine.transaction.large_writes import escalate_locks
 from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
 from aurora_mysql.engine.transaction.transaction import Mark, Transaction
 from aurora_mysql.engine.xa.branch import Xid
-from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
+from aurora_mysql.engine.xa.registry import XA_TABLES
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.replication.replica.filters import includes_table, rewrite_database
 from aurora_mysql.replication.replica.logged_statement import build_variables, decode_sql, select_statements
@@ -168,7 +168,8 @@ class Applier:
         registry.attach(xid)
         try:
             await self._save(replace(self._store.state.position, unfinished=part.name, prepared_xid=stored_xid))
-            await self._engine.create_internal_table(self._ctx, XA_TABLE_KEY, define_xa_table)
+            for key, define in XA_TABLES.items():
+                await self._engine.create_internal_table(self._ctx, key, define)
             await registry.prepare(self._ctx, tx, xid)
         finally:
             registry.detach(xid)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.xa.branch import Branch, XaState, Xid
-from aurora_mysql.engine.xa.record import XA_TABLE_KEY, define_xa_table
+from aurora_mysql.engine.xa.registry import XA_TABLES
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -39,7 +39,8 @@ async def start(services: InstanceServices, ctx: SessionContext, xid: Xid) -> No
     if not engine.is_writer:
         raise mysql_error(1836)
     await statements.rollback(ctx)  # it began implicitly, and is empty
-    await engine.create_internal_table(ctx, XA_TABLE_KEY, define_xa_table)
+    for key, define in XA_TABLES.items():
+        await engine.create_internal_table(ctx, key, define)
     engine.xa.attach(xid)
     statements.begin(services, ctx)
     assert ctx.transaction is not None
@@ -64,7 +65,8 @@ def end(ctx: SessionContext, xid: Xid) -> None:
 async def prepare(services: InstanceServices, ctx: SessionContext, xid: Xid) -> None:
     """Run XA PREPARE. Raises 1397, 1399, or an error of `XaRegistry.prepare`, which ends the session's transaction."""
     engine, branch = services.engine, _get_branch(ctx, xid, XaState.IDLE)
-    await engine.create_internal_table(ctx, XA_TABLE_KEY, define_xa_table)
+    for key, define in XA_TABLES.items():
+        await engine.create_internal_table(ctx, key, define)
     transaction, ctx.transaction = ctx.transaction, None
     assert transaction is not None
     try:

@@ -13,7 +13,9 @@ import pytest
 from aurora_mysql.backup.backtrack import Backtrack
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, Grant, User
-from aurora_mysql.engine.xa import registry
+from aurora_mysql.engine.rows import own_rows
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.xa import pieces, registry
 from aurora_mysql.errors import StorageError
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
@@ -22,6 +24,7 @@ from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.statements.show.information_schema.relations import SYSTEM_TABLES
 from tests.support.accounts import RECONNECT, Accounts
+from tests.support.large_writes import treat_writes_as_large
 from tests.support.redo_cluster import CLUSTER_ID, Node, new_volume, run
 from tests.support.schema_session import Cluster
 
@@ -121,6 +124,55 @@ def test_a_new_writer_restores_rows_locks_and_counters(tmp_path: Path) -> None:
     run(main)
 
 
+async def count_pieces(sql: Accounts) -> int:
+    table = sql.engine.catalog.tables[pieces.PIECES_TABLE_KEY]
+    async with sql.engine.xa._begin_reading() as tx:
+        return (await run_query(tx, f"SELECT count(*) FROM {table.physical_name}", tables=[table])).rows[0][0]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_spilled_transaction_is_prepared_in_pieces(tmp_path: Path, monkeypatch, restarts: bool) -> None:
+    used = treat_writes_as_large(monkeypatch, batch_rows=20)
+    monkeypatch.setattr(registry, "MAX_STATE_BYTES", 1000)
+    monkeypatch.setattr(registry, "_SPILL_FROM_BYTES", 0)
+    monkeypatch.setattr(own_rows, "PART_BYTES", 1000)
+    monkeypatch.setattr(pieces, "_PIECE_BYTES", 50)
+
+    def insert(numbers: range) -> str:
+        return "INSERT INTO d.t VALUES " + ", ".join(f"({n}, 'row {n}')" for n in numbers)
+
+    async def main() -> None:
+        new_volume(tmp_path)
+        node = await Node(tmp_path, "instance-1").open()
+        try:
+            sql = await promote_with_sql(node)
+            await succeed(sql, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, v TEXT)", insert(range(2)))
+            await succeed(sql, "CREATE TABLE d.keyless (n INT AUTO_INCREMENT, KEY (n))")
+            changes = "DELETE FROM d.t WHERE id = 0", "UPDATE d.t SET v = 'new' WHERE id = 1"
+            await prepare(sql, "kept", *changes, insert(range(2, 300)), "INSERT INTO d.keyless VALUES (NULL)")
+            await prepare(sql, "a small one", insert(range(300, 301)))
+            await prepare(sql, "dropped", insert(range(400, 700)))
+            assert used["spill"] and await count_pieces(sql) > 40
+            if restarts:
+                await node.crash()
+                node = await Node(tmp_path, "instance-1").open()
+                sql = await promote_with_sql(node)
+            assert len(await sql.answer("admin", "XA RECOVER")) == 3
+            await succeed(sql, "XA ROLLBACK 'dropped'", "XA COMMIT 'a small one'")
+            assert await sql.answer("admin", "SELECT id FROM d.t ORDER BY id") == [(0,), (1,), (300,)]
+            for statement in (insert(range(7, 8)), *changes, "DROP TABLE d.keyless"):
+                assert await has_to_wait(sql, statement), statement
+            await succeed(sql, "XA COMMIT 'kept'", "INSERT INTO d.keyless VALUES (NULL)")
+            expected = [(1, "new"), *((n, f"row {n}") for n in range(2, 301))]
+            assert await sql.answer("admin", "SELECT * FROM d.t ORDER BY id") == expected
+            assert await sql.answer("admin", "SELECT n FROM d.keyless ORDER BY n") == [(1,), (2,)]
+            assert await count_pieces(sql) == 0 == len(sql.engine.locks)
+        finally:
+            await node.crash()
+
+    run(main)
+
+
 def test_backtrack_needs_and_leaves_no_prepared_transaction(tmp_path: Path) -> None:
     async def main() -> None:
         new_volume(tmp_path)
@@ -156,18 +208,20 @@ def test_limits_privileges_and_failing_commits(tmp_path: Path, monkeypatch: pyte
         async with Accounts(tmp_path) as sql:
             volume: Any = sql.engine.commit_log._volume
             await succeed(sql, "USE txn_case", "CREATE TABLE t (id INT PRIMARY KEY, body TEXT)", "CREATE USER ann")
-            monkeypatch.setattr(registry, "MAX_STATE_BYTES", 1000)
+            monkeypatch.setattr(registry, "MAX_PREPARED", 0)
             await succeed(sql, "XA START 'x'", "INSERT INTO t VALUES (1, REPEAT('a', 1000))", "XA END 'x'")
             assert await sql.answer("admin", "XA PREPARE 'x'") == 1402
             assert not sql.engine.transactions and len(sql.engine.locks) == 0
 
+            monkeypatch.setattr(registry, "MAX_PREPARED", 2)
             assert await sql.answer("ann", "XA RECOVER") == []
             await prepare(sql, "x", "INSERT INTO t VALUES (1, 'a')")
-            for limit, value in (("MAX_PREPARED", 1), ("MAX_TOTAL_ROWS", 3), ("MAX_TOTAL_BYTES", 60)):
+            for limit, value in (("MAX_STATE_BYTES", 1), ("MAX_TOTAL_ROWS", 3), ("MAX_TOTAL_BYTES", 60)):
                 with monkeypatch.context() as patch:
                     patch.setattr(registry, limit, value)
-                    await succeed(sql, "XA START 'y'", "XA END 'y'")
-                    assert await sql.answer("admin", "XA PREPARE 'y'") == 1402, limit
+                    await prepare(sql, "y", "INSERT INTO t VALUES (2, 'b')")
+                    assert await count_pieces(sql) == 1, limit
+                    await succeed(sql, "XA ROLLBACK 'y'")
             assert await sql.answer("ann", "XA RECOVER") == 1401
             await succeed(sql, "GRANT XA_RECOVER_ADMIN ON *.* TO ann")
             assert len(await sql.answer("ann", "XA RECOVER")) == 1
