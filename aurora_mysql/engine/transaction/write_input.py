@@ -13,11 +13,10 @@ from itertools import chain
 
 from aurora_mysql.core._native import Rows, RowSpool
 from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import close
-from aurora_mysql.util.system_memory import memory_bytes
 
 WriteInput = list[Row] | RowSpool
 
@@ -25,8 +24,6 @@ WriteInput = list[Row] | RowSpool
 BATCH_ROWS = 5_000
 #: A spool sorts this much in memory.
 SPOOL_BYTES = 16 << 20
-#: The memory for an input that a statement needs as one list.
-MAX_LIST_BYTES = memory_bytes() // 3
 
 
 def create_spool(engine: EngineState, order: Sequence[int] = ()) -> RowSpool:
@@ -39,6 +36,38 @@ def unpack_if_small(spool: RowSpool) -> WriteInput:
     return spool
 
 
+class RowCollector:
+    """Collects rows in a list while they are few, and otherwise in a spool that is sorted by `order`. Raises 1114."""
+
+    def __init__(self, engine: EngineState, order: Sequence[int] = ()) -> None:
+        self._engine, self._order, self._size_bytes = engine, order, 0
+        self._rows: list[Row] = []
+        self._spool: RowSpool | None = None
+
+    @property
+    def is_spooled(self) -> bool:
+        return self._spool is not None
+
+    async def add(self, rows: Sequence[Row]) -> None:
+        self._rows += rows
+        # Measuring a batch costs more than passing it to an existing spool.
+        if len(self._rows) < BATCH_ROWS and (self._spool is None or len(rows) == 1):
+            self._size_bytes += _measure(rows)
+            if self._size_bytes <= SPOOL_BYTES:
+                return
+        await self._flush()
+
+    async def finish(self) -> WriteInput:
+        return self._rows if self._spool is None else await self._flush()
+
+    async def _flush(self) -> RowSpool:
+        if self._spool is None:
+            self._spool = create_spool(self._engine, self._order)
+        rows, self._rows, self._size_bytes = Rows(self._rows), [], 0
+        await asyncio.to_thread(self._spool.add_rows, rows)
+        return self._spool
+
+
 async def collect_rows(
     tx: Transaction,
     result: Sequence[Sequence[object]] | AsyncIterable[Sequence[Sequence[object]]],
@@ -47,20 +76,13 @@ async def collect_rows(
     """Return the rows of a result, and close its stream. A spool is sorted by the columns `order`. Raises 1114."""
     if isinstance(result, Sequence):
         return list(map(tuple, result))
-    rows, size_bytes, spool, stream = list[Row](), 0, None, aiter(result)
+    rows, stream = RowCollector(tx.engine, order), aiter(result)
     try:
         async for batch in stream:
-            rows += map(tuple, batch)
-            if spool is None and (
-                len(rows) >= BATCH_ROWS or (size_bytes := size_bytes + _measure(batch)) > SPOOL_BYTES
-            ):
-                spool = create_spool(tx.engine, order)
-            if spool is not None:
-                await asyncio.to_thread(spool.add_rows, Rows(rows))
-                rows = []
+            await rows.add(list(map(tuple, batch)))
     finally:
         await close(stream)
-    return rows if spool is None else spool
+    return await rows.finish()
 
 
 async def read_batches(rows: WriteInput) -> AsyncIterator[Sequence[Row]]:
@@ -75,16 +97,29 @@ async def read_batches(rows: WriteInput) -> AsyncIterator[Sequence[Row]]:
         yield batch
 
 
-async def list_rows(rows: WriteInput) -> list[Row]:
-    """Return all rows as Python values. Raises 3170 if they take too much memory."""
-    if isinstance(rows, list):
-        return rows
-    listed, size_bytes = list[Row](), 0
+async def sort_rows(tx: Transaction, rows: WriteInput, order: Sequence[int]) -> RowSpool:
+    """Return a copy that is sorted by the columns `order`, and in which ties keep their order. Raises 1114 or 1317."""
+    spool = create_spool(tx.engine, order)
+    await append_rows(tx, spool, read_batches(rows))
+    return spool
+
+
+async def append_rows(tx: Transaction, spool: RowSpool, batches: AsyncIterable[Sequence[Row]]) -> None:
+    """Add rows to a spool that nobody has read yet. Raises 1114 or 1317."""
+    async for batch in batches:
+        await asyncio.to_thread(spool.add_rows, Rows(batch))
+        await TimeSlice(tx.ctx).yield_now()
+
+
+async def read_distinct(tx: Transaction, rows: WriteInput, key: Sequence[int]) -> AsyncIterator[Rows]:
+    """Yield the first of the rows that have the same values in the columns `key`, by which they are sorted."""
+    keys: list[Row | None] = [None]
     async for batch in read_batches(rows):
-        if (size_bytes := size_bytes + _measure(batch)) > MAX_LIST_BYTES:
-            raise mysql_error(3170, MAX_LIST_BYTES, "the rows of this statement", "Write fewer rows in each statement.")
-        listed += batch
-    return listed
+        encoded = Rows(batch)
+        keys = [keys[-1], *zip(*map(encoded.column, key), strict=True)]
+        if firsts := [at for at in range(len(encoded)) if keys[at] != keys[at + 1]]:
+            yield encoded.take(firsts)
+        await TimeSlice(tx.ctx).yield_now()
 
 
 def _measure(rows: Sequence[Sequence[object]]) -> int:

@@ -7,11 +7,13 @@ import struct
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 
+from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind.value_types import NoOpcode, find_type, find_zone, make_codec
 from aurora_mysql.postgresql.messages import HEADER, Field
 from aurora_mysql.postgresql.mirror.builtins import Builtins, load_builtins
-from aurora_mysql.postgresql.rows.expressions import map_rows
+from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Session
 from aurora_mysql.util.closing_stream import close
 
@@ -33,9 +35,25 @@ async def open_batches(outcome: Outcome) -> AsyncIterator[AsyncIterator[RowBatch
         await close(batches)
 
 
-async def read_all(outcome: Outcome) -> RowBatch:
+async def read_all(session: Session, outcome: Outcome) -> RowBatch | AsyncIterator[RowBatch]:
+    """Read a result to its end, so that the transaction can run other queries. A large one goes to a temporary file."""
+    collector = RowCollector(session.executor.services.engine)
     async with open_batches(outcome) as batches:
-        return join_batches([batch async for batch in batches])
+        async for batch in batches:
+            await collector.add([(bytes(batch.data), batch.row_count)])
+    if isinstance(parts := await collector.finish(), list):
+        return join_batches([RowBatch(*part) for part in parts])
+    return (RowBatch(*part) async for some in read_batches(parts) for part in some)
+
+
+async def encode_returning(
+    session: Session, returning: Expressions, params: Parameters, rows: WriteInput, formats: Sequence[int]
+) -> RowBatch | AsyncIterator[RowBatch]:
+    """Compute RETURNING for all rows, so that its errors and effects don't depend on what the client fetches."""
+    if isinstance(rows, list):
+        return await returning.encode(session, params, rows, formats)
+    batches = (await returning.encode(session, params, list(batch), formats) async for batch in read_batches(rows))
+    return await read_all(session, Outcome("", batches))
 
 
 def join_batches(parts: Sequence[RowBatch]) -> RowBatch:

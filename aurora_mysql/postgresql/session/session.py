@@ -82,7 +82,7 @@ class ClientSession(SessionState):
             self._depth -= 1
         if not self._depth and len(postponed) > start:
             if not isinstance(outcome.rows, RowBatch | None):
-                outcome.rows = await read_all(outcome)
+                outcome.rows = await read_all(self, outcome)
             postponed[start:] = await self.check_keys(start, lambda *key: not self.transaction.is_deferred(*key))
         return outcome
 

@@ -8,15 +8,18 @@ from operator import itemgetter
 
 from aurora_mysql.core._native import PostgresqlCommand
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import Expressions, map_rows
+from aurora_mysql.postgresql.rows.results import encode_returning
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.translate.subqueries import find_outer_nodes
 from aurora_mysql.postgresql.tree import UPDATE, is_row_independent
 from aurora_mysql.postgresql.write.command import build_change
 from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.matches import MatchFinder
+from aurora_mysql.postgresql.write.size_limit import check_postponed_size
 from aurora_mysql.postgresql.write.target import Assignments, Target
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.statements.row_writer.requests import RowWriter
@@ -50,48 +53,61 @@ class ChangePlan:
     async def run(self, session: Session, params: Parameters, formats: Sequence[int]) -> Outcome:
         check_write(session, self._command, self.needs)
         change = self._update if self._command == "UPDATE" else self._delete
-        rows = await run_write(session, self._statement.schema, partial(change, session, params))
-        outcome = Outcome(f"{self._command} {len(rows)}")
+        count, rows = await run_write(session, self._statement.schema, partial(change, session, params))
+        outcome = Outcome(f"{self._command} {count}")
         if self._statement.fields is not None:
-            outcome.rows = await self._returning.encode(session, params, rows, formats)
+            outcome.rows = await encode_returning(session, self._returning, params, rows, formats)
         return outcome
 
     def build_command(self, session: Session) -> PostgresqlCommand:
         return build_change(session, self._target, self._assignments if self._command == "UPDATE" else None, self._mode)
 
-    async def _update(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
+    async def _update(self, session: Session, params: Parameters, tx: Transaction) -> tuple[int, WriteInput]:
+        """Return the number of updated rows, and the rows if RETURNING needs them."""
         target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
         if not matches:
             await self._constants.evaluate(session, params, [()])  # PostgreSQL reports their errors while it plans
-        if self._values is None:
-            values = await map_rows(session, lambda match: list(match[self._values_start :]), matches)
-        else:
-            values = await self._values.evaluate(session, params, matches)
         writer = RowWriter(target.get_plan(), session.ctx, tx)
         # The cascades or triggers of one row may change a later one.
         may_change = len(matches) > 1 and (target.is_referenced or target.triggers)
-        rows = []
-        for match, texts in zip(matches, values, strict=True):
-            old = self._get_current(tx, match) if may_change else match[: self._width]
-            if old and (row := await self._assignments.apply(session, writer, old, texts)):
-                rows.append(row + match[self._width :])
-        return rows
+        count, returned = 0, RowCollector(tx.engine)
+        async for encoded in read_batches(matches):
+            batch = list(encoded)
+            if self._values is None:
+                values = await map_rows(session, lambda match: list(match[self._values_start :]), batch)
+            else:
+                values = await self._values.evaluate(session, params, batch)
+            for match, texts in zip(batch, values, strict=True):
+                old = self._get_current(tx, match) if may_change else match[: self._width]
+                if old and (row := await self._assignments.apply(session, writer, old, texts)):
+                    count += 1
+                    if self._statement.fields is not None:
+                        await returned.add([row + match[self._width : self._values_start]])
+            check_postponed_size(session.ctx)
+        return count, await returned.finish()
 
-    async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> list[Row]:
+    async def _delete(self, session: Session, params: Parameters, tx: Transaction) -> tuple[int, WriteInput]:
         target, matches = self._target, await self._finder.find_and_lock(session, tx, params)
         writer = RowWriter(target.get_plan(), session.ctx, tx)
         before, after = (target.row_triggers[timing, "DELETE"] for timing in ("BEFORE", "AFTER"))
         if before:
-            matches = [match for match in matches if await before.fire(session, match, ()) is not None]
-        if target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE"):
-            await writer.run("delete", matches)
-        else:
+            kept = RowCollector(tx.engine)
+            async for batch in read_batches(matches):
+                await kept.add([match for match in batch if await before.fire(session, match, ()) is not None])
+            matches = await kept.finish()
+        has_triggers = target.triggers.has("BEFORE", "DELETE") or target.triggers.has("AFTER", "DELETE")
+        if not has_triggers:
             # Foreign keys are checked afterwards, so that a row can be deleted together with its children.
-            await writer.run("remove", matches)
-            await writer.run("cascade", matches if target.is_referenced else ())
-        for match in matches if after else ():
-            await after.fire(session, match, ())
-        return matches
+            await writer.run_all("remove", matches)
+        if has_triggers or target.is_referenced:
+            async for batch in read_batches(matches):
+                await writer.run("delete" if has_triggers else "cascade", batch)
+                check_postponed_size(session.ctx)
+        if after:
+            async for batch in read_batches(matches):
+                for match in batch:
+                    await after.fire(session, match, ())
+        return len(matches), matches
 
     def _get_current(self, tx: Transaction, match: Row) -> Row | None:
         table = self._target.table

@@ -17,7 +17,7 @@ from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import collect_privileges
 from aurora_mysql.postgresql.rows.expressions import MAX_INLINE_CHARS, Expressions, map_rows
-from aurora_mysql.postgresql.rows.results import open_batches, split_rows, split_values
+from aurora_mysql.postgresql.rows.results import encode_returning, open_batches, split_rows, split_values
 from aurora_mysql.postgresql.statement import Outcome, Session
 from aurora_mysql.postgresql.tree import Node, walk
 from aurora_mysql.postgresql.write.command import build_insert
@@ -80,7 +80,7 @@ class InsertPlan:
         inserter = await run_write(session, self._statement.schema, insert)
         outcome = Outcome(f"INSERT 0 {inserter.affected}")
         if self._statement.fields is not None:
-            outcome.rows = await self._returning.encode(session, params, inserter.written, formats)
+            outcome.rows = await encode_returning(session, self._returning, params, inserter.written, formats)
         return outcome
 
     def build_command(self, session: Session) -> PostgresqlCommand:

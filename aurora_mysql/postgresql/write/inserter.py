@@ -7,14 +7,14 @@ from typing import Any
 
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
-from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, RowCollector, WriteInput, read_batches
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
+from aurora_mysql.postgresql.write.affected_rows import AffectedRows
 from aurora_mysql.postgresql.write.conflict import OnConflict
 from aurora_mysql.postgresql.write.defaults import generate_defaults
-from aurora_mysql.postgresql.write.size_limit import SizeLimit
+from aurora_mysql.postgresql.write.size_limit import check_postponed_size
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.postgresql.write.triggers import Texts
 from aurora_mysql.redo.record import Row
@@ -25,7 +25,7 @@ from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 
 class Inserter(RowInserter):
-    """Takes values for the columns `codecs`. `written` has the rows if RETURNING needs them."""
+    """Takes values for the columns `codecs`. After :meth:`finish`, `written` has the rows if RETURNING needs them."""
 
     def __init__(
         self,
@@ -40,15 +40,14 @@ class Inserter(RowInserter):
         self._codecs = [*codecs, *(codec for codec in target.generating_codecs if codec not in codecs)]
         super().__init__(target.get_plan(self._codecs), session.ctx, tx, several=True)
         self._updated_count = 0
-        self._needs_rows = bool(on_conflict or target.scope.tree["returningList"] or target.references_itself)
+        keeps_rows = bool(target.scope.tree["returningList"] or target.references_itself)
         self._before, self._after = (target.row_triggers[timing, "INSERT"] for timing in ("BEFORE", "AFTER"))
-        self._needs_rows |= bool(self._before or self._after)
+        self._needs_rows = bool(keeps_rows or on_conflict or self._before or self._after)
         #: Set while a row is built that a trigger may still correct.
         self._is_provisional = False
-        self._limit = SizeLimit()
-        self.written: list[Row] = []
-        #: The rows in `written` without their hidden keys, which the row writer adds last.
-        self._affected_rows: set[Row] = set()
+        self.written: WriteInput = []
+        self._collector = RowCollector(tx.engine) if keeps_rows else None
+        self._affected_rows = AffectedRows(tx, target) if on_conflict and on_conflict.updates else None
 
     @property
     def affected(self) -> int:
@@ -64,6 +63,7 @@ class Inserter(RowInserter):
             for codec in self._target.generating_codecs:
                 await self._generate_defaults(codec, batch[self._codecs.index(codec)])
             await self._insert(list(zip(*batch, strict=True)) or [()] * size)
+            check_postponed_size(self.ctx)
 
     async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
         """Insert rows, whose values may be DEFAULT."""
@@ -73,7 +73,14 @@ class Inserter(RowInserter):
             await self.add_columns(list(zip(*rows, strict=True)), len(rows))
 
     async def finish(self) -> None:
-        await self.run("require_parents", self.written if self._target.references_itself else ())
+        if self._affected_rows is not None:
+            await self._affected_rows.finish()
+        if self._collector is not None:
+            self.written = await self._collector.finish()
+        if self._target.references_itself:
+            async for batch in read_batches(self.written):
+                await self.run("require_parents", batch)
+                check_postponed_size(self.ctx)
 
     async def _generate_defaults(self, codec: ColumnCodec, values: list[Any]) -> None:
         if places := [at for at, value in enumerate(values) if value is DEFAULT]:
@@ -113,20 +120,17 @@ class Inserter(RowInserter):
         clause, width = self._on_conflict, len(self._target.columns)
         if clause is None or (existing := await clause.find(self, row)) is None:
             await self.run("add", [row])
-            self._record(row[:width])
+            await self._record(row[:width])
             if self._after:
                 await self._after.fire(self._session, (), row)
-        elif clause.updates:
-            if existing[:width] in self._affected_rows:
-                hint = "Ensure that no rows proposed for insertion have duplicate constrained values."
-                raise PgError("21000", "ON CONFLICT DO UPDATE command cannot affect row a second time", hint=hint)
+        elif self._affected_rows is not None:
+            await self._affected_rows.add_conflict(existing)
             if updated := await clause.update(self._session, self._client_params, self, existing, row):
                 self._updated_count += 1
-                self._record(updated[:width])
+                await self._record(updated[:width])
 
-    def _record(self, row: Row) -> None:
-        self._limit.add_rows(1, len(row))
-        self._limit.add_text(sum([len(value) for value in row if isinstance(value, str | bytes)]))
-        self.written.append(row)
-        if self._on_conflict is not None:
-            self._affected_rows.add(row)
+    async def _record(self, row: Row) -> None:
+        if self._collector is not None:
+            await self._collector.add([row])
+        if self._affected_rows is not None:
+            await self._affected_rows.add_write(row)

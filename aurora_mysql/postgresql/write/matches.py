@@ -6,17 +6,27 @@ if that has another key. At REPEATABLE READ, this is a serialization failure.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import aclosing
 from functools import cached_property
+from itertools import pairwise
 from typing import NamedTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS
+from aurora_mysql.engine.transaction.large_writes import ESCALATION_LOCKS, escalate_locks
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys, try_lock_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import (
+    RowCollector,
+    WriteInput,
+    append_rows,
+    collect_rows,
+    create_spool,
+    read_batches,
+    read_distinct,
+)
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.runner import Query
@@ -25,7 +35,6 @@ from aurora_mysql.postgresql.rows.row_query import RowQuery
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.postgresql.write.recheck import Recheck
-from aurora_mysql.postgresql.write.size_limit import SizeLimit
 from aurora_mysql.postgresql.write.target import Target
 from aurora_mysql.redo.record import KeyValues, Row
 
@@ -84,69 +93,90 @@ class MatchFinder:
     def _rechecker(self) -> Recheck:
         return Recheck(self._target.scope, self._extras)
 
-    async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> list[Row]:
+    async def find_and_lock(self, session: Session, tx: Transaction, params: Parameters) -> WriteInput:
         table = self._target.table
         for _ in range(_MAX_SEARCHES):
             seen_lsn = tx.snapshot_lsn if tx.keeps_view else get_last_lsn(tx, table)
-            first_lsn, matches = tx.engine.visible_lsn, await self._find(session, params)
+            first_lsn, matches = tx.engine.visible_lsn, await self._find(session, tx, params)
             seen = Sighting(first_lsn, tx.engine.visible_lsn)
-            if len(matches) <= ESCALATION_LOCKS or not try_lock_whole_table(tx, table):
-                await lock_keys(tx, table, list(matches), mode=self._mode)
-            if get_last_lsn(tx, table) <= seen_lsn or await self._recheck(session, tx, params, matches, seen):
-                return list(matches.values())
+            await self._lock(tx, matches)
+            if get_last_lsn(tx, table) <= seen_lsn:
+                return matches
+            if (rechecked := await self._recheck(session, tx, params, matches, seen)) is not None:
+                return rechecked
         raise PgError("40001", "could not serialize access due to concurrent delete")
 
-    async def _find(self, session: Session, params: Parameters) -> dict[KeyValues, Row]:
+    async def _lock(self, tx: Transaction, matches: WriteInput) -> None:
+        table, get_key = self._target.table, self._target.get_key
+        if isinstance(matches, list):
+            await lock_keys(tx, table, list(map(get_key, matches)), mode=self._mode)
+        elif len(matches) <= ESCALATION_LOCKS or not try_lock_whole_table(tx, table):
+            async for batch in read_batches(matches):
+                await lock_keys(tx, table, list(map(get_key, batch)), mode=self._mode)
+                await escalate_locks(tx, table)
+
+    async def _find(self, session: Session, tx: Transaction, params: Parameters) -> WriteInput:
         """Return one match for each row, even if a join finds it several times."""
-        get_key, count = self._target.get_key, len(self._extras)
-        matches: dict[KeyValues, Row] = {}
-        limit = SizeLimit()
+        key, count, is_latest = self._target.table.key_positions, len(self._extras), not tx.keeps_view
 
-        def add(result: Row) -> None:
-            match = result[count:] + result[:count]
-            if matches.setdefault(get_key(match), match) is match:
-                limit.add_rows(1, len(match))
-                limit.add_text(sum([len(value) for value in match if type(value) in (str, bytes)]))
+        def to_match(result: Row) -> Row:
+            return result[count:] + result[:count]
 
-        is_latest = session.ctx.transaction is None or not session.ctx.transaction.keeps_view
         if self.rows is not None and (rows := await self.rows.fetch(session, params, latest=is_latest)) is not None:
-            await map_rows(session, add, rows)
-            return matches
+            return await self._list_distinct(session, await map_rows(session, to_match, rows))
         async with aclosing(await self._query.fetch(session, params, latest=is_latest)) as batches:
-            async for batch in batches:
-                await map_rows(session, add, batch)
-        return matches
+            found = await collect_rows(tx, (list(map(to_match, batch)) async for batch in batches), key)
+        if isinstance(found, list):
+            return await self._list_distinct(session, found)
+        if len(self._target.scope.tree["rtable"]) == 1:
+            return found
+        distinct = create_spool(tx.engine)
+        await append_rows(tx, distinct, read_distinct(tx, found, key))
+        return distinct
+
+    async def _list_distinct(self, session: Session, found: list[Row]) -> list[Row]:
+        if len(found) < 2:
+            return found
+        matches: dict[KeyValues, Row] = {}
+        await map_rows(session, lambda match: matches.setdefault(self._target.get_key(match), match), found)
+        return list(matches.values())
 
     async def _recheck(
-        self, session: Session, tx: Transaction, params: Parameters, matches: dict[KeyValues, Row], seen: Sighting
-    ) -> bool:
-        """Bring the locked matches up to date. Return False if the search must be repeated."""
-        table, changed, time_slice = self._target.table, {}, TimeSlice(session.ctx)
-        for key, match in list(matches.items()):
-            if time_slice.is_over():
-                await time_slice.yield_now()
-            is_known, current = await follow_row(tx, table, match[: len(table.columns)], seen, self._mode)
-            if tx.keeps_view and current != match[: len(table.columns)]:
-                raise describe_conflict(current)
-            if not is_known:
-                return False
-            if current is None:
-                del matches[key]
-            elif current != match[: len(current)]:
-                changed[key] = current
-        latest: dict[KeyValues, Row] = {}
-        if not all(self._rechecker.can_evaluate(matches[key], row) for key, row in changed.items()):
-            found = await self._find(session, params)
-            latest = {key: found[new] for key, row in changed.items() if (new := self._target.get_key(row)) in found}
-        else:
-            for key, row in changed.items():
+        self, session: Session, tx: Transaction, params: Parameters, matches: WriteInput, seen: Sighting
+    ) -> WriteInput | None:
+        """Return the locked matches in their newest versions, or None if the search must be repeated."""
+        table, time_slice = self._target.table, TimeSlice(session.ctx)
+        latest, undecided = RowCollector(tx.engine), RowCollector(tx.engine)
+        async for batch in read_batches(matches):
+            for match in batch:
                 if time_slice.is_over():
                     await time_slice.yield_now()
-                if (rechecked := await self._rechecker.evaluate(session, params, matches[key], row)) is not None:
-                    latest[key] = rechecked
-        for key in changed:
-            if key in latest:
-                matches[key] = latest[key]
-            else:
-                del matches[key]
-        return True
+                old = match[: len(table.columns)]
+                is_known, current = await follow_row(tx, table, old, seen, self._mode)
+                if tx.keeps_view and current != old:
+                    raise describe_conflict(current)
+                if not is_known:
+                    return None
+                if current is None:
+                    continue
+                if current == old:
+                    await latest.add([match])
+                elif not self._rechecker.can_evaluate(match, current):
+                    await undecided.add([self._target.get_key(current)])
+                elif (rechecked := await self._rechecker.evaluate(session, params, match, current)) is not None:
+                    await latest.add([rechecked])
+        if keys := await undecided.finish():
+            async for batch in self._select(tx, await self._find(session, tx, params), keys):
+                await latest.add(batch)
+        return await latest.finish()
+
+    async def _select(self, tx: Transaction, matches: WriteInput, keys: WriteInput) -> AsyncIterator[list[Row]]:
+        """Yield the matches that have one of the `keys`. Sorting both together puts each key before its match."""
+        get_key, width = self._target.get_key, len(self._target.table.key_positions)
+        both, previous = create_spool(tx.engine, range(width)), list[Row]()
+        await append_rows(tx, both, read_batches(keys))
+        await append_rows(tx, both, ([get_key(row) + row for row in batch] async for batch in read_batches(matches)))
+        async for batch in read_batches(both):
+            rows = [*previous, *batch]
+            yield [row[width:] for before, row in pairwise(rows) if len(row) > width and before == row[:width]]
+            previous = rows[-1:]

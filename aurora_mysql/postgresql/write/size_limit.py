@@ -1,8 +1,9 @@
-"""Limit the memory of the rows that one write keeps as Python values."""
+"""Limit the memory of rows that can't spill: those of locking queries, of writes in WITH, and of postponed checks."""
 
 from __future__ import annotations
 
 from aurora_mysql.postgresql.errors import PgError
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.util.system_memory import memory_bytes
 
 MAX_WRITE_BYTES = memory_bytes() // 4
@@ -28,3 +29,9 @@ class SizeLimit:
         if self._size_bytes > MAX_WRITE_BYTES:
             message = f"the rows of this statement need more than {MAX_WRITE_BYTES >> 20} MiB of memory"
             raise PgError("54000", message, hint="Write them in several transactions.")
+
+
+def check_postponed_size(ctx: SessionContext) -> None:
+    """Raise 54000 if the violated foreign keys that wait for their check take too much memory."""
+    if ctx.postponed_keys:
+        SizeLimit().add_rows(len(ctx.postponed_keys), 1)

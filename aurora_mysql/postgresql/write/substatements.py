@@ -16,7 +16,7 @@ from aurora_mysql.postgresql.messages import TEXT
 from aurora_mysql.postgresql.mirror.builtins import load_builtins
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.query.privileges import find_accesses
-from aurora_mysql.postgresql.rows.results import decode_texts, join_batches, open_batches
+from aurora_mysql.postgresql.rows.results import decode_texts, open_batches, read_all
 from aurora_mysql.postgresql.statement import Outcome, Session, Statement
 from aurora_mysql.postgresql.tree import SELECT, walk
 from aurora_mysql.postgresql.write.size_limit import SizeLimit
@@ -73,15 +73,12 @@ class SubstatementPlan:
         if rest.tree["commandType"] != SELECT or len(writes) > 1 or writes[0]["cterefcount"]:
             feature = "using the result of a write in WITH, or writing again, while reading the same table"
             raise unsupported(feature, "Read its RETURNING list, or use separate statements in one transaction.")
-        outcome, limit, parts = await session.execute(rest, [*params, "[]"], formats), SizeLimit(), []
-        async with open_batches(outcome) as batches:
-            async for batch in batches:
-                limit.add_text(len(batch.data))
-                parts.append(batch)
+        outcome = await session.execute(rest, [*params, "[]"], formats)
+        rows = await read_all(session, outcome)
         async with open_batches(await session.execute(part, params, [TEXT] * len(part.fields or ()))) as batches:
             async for _ in batches:
                 pass
-        return Outcome(outcome.tag, join_batches(parts))
+        return Outcome(outcome.tag, rows)
 
 
 def _rereads(part: Statement, rest: Statement) -> bool:

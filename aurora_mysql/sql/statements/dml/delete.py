@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.time_slice import clear_in_slices
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import list_rows, read_batches
+from aurora_mysql.engine.transaction.write_input import read_batches
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
@@ -21,6 +21,11 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.dml.distinct_targets import (
+    is_spooled_join,
+    plan_distinct,
+    write_distinct,
+)
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
@@ -72,11 +77,14 @@ class DeletePlan:
         writers = [RowWriter(target, ctx, tx) for target in self.targets]
         rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params)
         if self._stateful is not None:
-            rows = await list_rows(rows)
-            row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
-            rows = [row for row in rows if await row_filter.matches(row)]
-        for writer in writers:
-            await writer.run_all("delete", rows)
+            rows = await self._stateful.collect_matches(tx, rows, Run(ctx, tx, params))
+        if is_spooled_join(self.targets, rows):
+            writers = [RowWriter(target, ctx, tx) for target in plan_distinct(self.targets)]
+            for writer in writers:
+                await write_distinct(writer, "delete", rows, () if self._stateful else self.query.sort_positions)
+        else:
+            for writer in writers:
+                await writer.run_all("delete", rows)
         if self.repeats_search:
             await self._delete_more(writers[0], len(rows), params)
         if isinstance(rows, list):

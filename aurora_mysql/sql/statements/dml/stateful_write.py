@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import itertools
+from collections.abc import AsyncIterator
 from dataclasses import replace
 from functools import partial
 
 from sqlglot import exp
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.write_input import (
+    RowCollector,
+    WriteInput,
+    append_rows,
+    collect_rows,
+    create_spool,
+    read_batches,
+)
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.stateful import StatefulStatement, refuse_form
 from aurora_mysql.sql.bound_tree.tree import Expr, Run
@@ -62,7 +72,7 @@ class StatefulWrite:
         """Return the statement's stateful value `number` for a row of the query, whose target is `new` so far."""
         return await self._compute(self._values[number], (*row[self._inputs_start :], *new), run)
 
-    async def passes(self, row: Row, run: Run) -> bool:
+    async def _passes(self, row: Row, run: Run) -> bool:
         for condition in self._conditions:
             if not await self._compute(condition, row[self._inputs_start :], run):
                 return False
@@ -72,32 +82,48 @@ class StatefulWrite:
         with forbidding_writes(run.ctx, self._query.tables):
             return (await run_stateful(program, run, inputs)).rows[0][0]
 
-    async def begin_filter(self, rows: Sequence[Row], run: Run) -> RowFilter:
-        """Return the filter for the query's `rows`. If MySQL would sort them, test them all now, in key order."""
-        row_filter = RowFilter(self, run)
+    async def iter_matches(self, tx: Transaction, rows: WriteInput, run: Run) -> AsyncIterator[Row]:
+        """Yield the `rows` that meet the stateful conditions, up to LIMIT. A test sees the caller's earlier effects."""
         if not self._follows_index:
-            in_key_order = await replace(self._query, ordered=False).in_key_order(rows)
-            row_filter.accepted = {id(row) for row in in_key_order if await row_filter.matches(row)}
-        row_filter.remaining = self._read_limit(run.params)
-        return row_filter
+            rows = await self._filter_in_key_order(tx, rows, run)
+        remaining = self._read_limit(run.params)
+        async for row in _iter_rows(tx, rows):
+            if remaining == 0:
+                return
+            if not self._follows_index or await self._passes(row, run):
+                remaining = None if remaining is None else remaining - 1
+                yield row
+
+    async def collect_matches(self, tx: Transaction, rows: WriteInput, run: Run) -> WriteInput:
+        matches = RowCollector(tx.engine)
+        async for row in self.iter_matches(tx, rows, run):
+            await matches.add([row])
+        return await matches.finish()
+
+    async def _filter_in_key_order(self, tx: Transaction, rows: WriteInput, run: Run) -> WriteInput:
+        """Test all rows in key order, as MySQL does before it sorts. The result has the order of `rows`."""
+        by_key = replace(self._query, ordered=False)
+        if isinstance(rows, list):
+            candidates = _iter_rows(tx, list(await by_key.in_key_order(rows)))
+            accepted = {id(row) async for row in candidates if await self._passes(row, run)}
+            return [row for row in rows if id(row) in accepted]
+        numbers, numbered = itertools.count(), create_spool(tx.engine, [at + 1 for at in by_key.sort_positions])
+        await append_rows(
+            tx, numbered, ([(next(numbers), *row) for row in batch] async for batch in read_batches(rows))
+        )
+        matches = RowCollector(tx.engine, [0])
+        async for row in _iter_rows(tx, numbered):
+            if await self._passes(row[1:], run):
+                await matches.add([row])
+        if isinstance(found := await matches.finish(), list):
+            found.sort()
+        return await collect_rows(tx, ([row[1:] for row in batch] async for batch in read_batches(found)))
 
 
-class RowFilter:
-    """Applies the stateful conditions and the LIMIT of one execution, to one row after the other."""
-
-    def __init__(self, write: StatefulWrite, run: Run) -> None:
-        self._write, self._run, self._time_slice = write, run, TimeSlice(run.ctx)
-        #: The id() of each matching row, if the conditions have been tested in advance.
-        self.accepted: set[int] | None = None
-        #: The number of rows that LIMIT still allows.
-        self.remaining: int | None = None
-
-    async def matches(self, row: Row) -> bool:
-        if self._time_slice.is_over():
-            await self._time_slice.yield_now()
-        if self.remaining == 0:
-            return False
-        is_match = await self._write.passes(row, self._run) if self.accepted is None else id(row) in self.accepted
-        if is_match and self.remaining is not None:
-            self.remaining -= 1
-        return is_match
+async def _iter_rows(tx: Transaction, rows: WriteInput) -> AsyncIterator[Row]:
+    time_slice = TimeSlice(tx.ctx)
+    async for batch in read_batches(rows):
+        for row in batch:
+            if time_slice.is_over():
+                await time_slice.yield_now()
+            yield row

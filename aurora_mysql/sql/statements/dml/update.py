@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from operator import itemgetter
 
 from sqlglot import exp
 
@@ -14,8 +15,9 @@ from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.time_slice import clear_in_slices
 from aurora_mysql.engine.transaction.locking import has_whole_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, list_rows
+from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import lookup_relation, partition_condition, resolve_table
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column
@@ -32,6 +34,12 @@ from aurora_mysql.sql.parse.parser import substitute_literals
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.statements.dml.distinct_targets import (
+    is_spooled_join,
+    list_key_positions,
+    plan_distinct,
+    write_distinct,
+)
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
@@ -97,9 +105,11 @@ class UpdatePlan:
 
     async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
         assert tx is not None
-        writers = [RowWriter(target, ctx, tx, params, is_lenient=not ctx.settings.strict) for target in self.targets]
+        writers = _create_writers(self.targets, ctx, tx, params)
         ctx.id_from_function, warning_count = 0, len(ctx.warnings)
         rows = await find_and_lock_rows(self.query, self._services, ctx, tx, params, mode=self._mode)
+        if needs_distinct := is_spooled_join(self.targets, rows):
+            writers = _create_writers(plan_distinct(self.targets), ctx, tx, params)
         if len(rows) >= MANY_ROWS:
             if len(rows) >= BATCH_ROWS and (plan := self._try_plan_in_query(ctx, tx, params)) is not None:
                 del rows, ctx.warnings[warning_count:]
@@ -107,18 +117,16 @@ class UpdatePlan:
             for writer in writers:
                 writer.compile_for_literals()
         if self._stateful is not None and self._stateful.has_conditions:
-            rows = await list_rows(rows)
-            row_filter = await self._stateful.begin_filter(rows, Run(ctx, tx, params))
-            candidates, rows = rows, []
-            for row in candidates:
-                if not await row_filter.matches(row):
-                    continue
-                if len(writers) > 1:
-                    rows.append(row)
-                else:
-                    await writers[0].run("update", [row])  # the next test sees this row's effects
+            if len(writers) > 1:
+                rows = await self._stateful.collect_matches(tx, rows, Run(ctx, tx, params))
+            else:
+                await _update_each(writers[0], self._stateful.iter_matches(tx, rows, Run(ctx, tx, params)))
+                rows = []
         for writer in writers:
-            await writer.run_all("update", rows)
+            if needs_distinct:
+                await write_distinct(writer, "update", rows, self.query.sort_positions)
+            else:
+                await writer.run_all("update", rows)
         if isinstance(rows, list):
             await clear_in_slices(rows)
         all_counts = [writer.counts for writer in writers]
@@ -133,6 +141,21 @@ class UpdatePlan:
             return plan_update(substitute_literals(self.statement, params), plan_ctx, in_query=True)
         except MySQLError:
             return None  # only Python has these functions
+
+
+def _create_writers(
+    plans: Sequence[WritePlan], ctx: SessionContext, tx: Transaction, params: Sequence[Value]
+) -> list[RowWriter]:
+    return [RowWriter(plan, ctx, tx, params, is_lenient=not ctx.settings.strict) for plan in plans]
+
+
+async def _update_each(writer: RowWriter, matches: AsyncIterator[Row]) -> None:
+    """Update each row before the next one is tested. In a spooled join, the matches of a row are adjacent."""
+    get_key, last_key = itemgetter(*list_key_positions(writer.plan)), None
+    async for row in matches:
+        if (key := get_key(row)) != last_key or writer.plan.has_repeated_rows:
+            await writer.run("update", [row])
+        last_key = key
 
 
 def _keeps_keys(target: _Target) -> bool:

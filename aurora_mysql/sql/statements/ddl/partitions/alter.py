@@ -11,7 +11,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.model import CatalogDelta, Table
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning, PartitionPath, split_values
 from aurora_mysql.engine.rows.changes import deletion
-from aurora_mysql.engine.transaction.write_input import list_rows
+from aurora_mysql.engine.transaction.write_input import read_batches
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.bind.target_rows import bind_target_rows
@@ -63,7 +63,7 @@ async def _evaluate_bounds(
             evaluated.append(partition)
             continue
         selected = await run_select(run, f"SELECT {partition.values}")
-        row = list((await list_rows(selected.rows))[0])
+        row = list((await anext(read_batches(selected.rows)))[0])
         if any(isinstance(value, str | bytes) for value in row):
             raise mysql_error(1697, partition.name)
         evaluated.append(

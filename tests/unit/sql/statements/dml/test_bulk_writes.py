@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -97,8 +98,8 @@ def random_statement(rng: random.Random) -> str:
     )
 
 
-async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
-    """Run random statements. Return each outcome and the table contents after it."""
+async def run_random_script(seed: int, schema: SchemaSession, script: Sequence[str] = ()) -> list[Any]:
+    """Run `script`, or else random statements. Return each outcome and the table contents after it."""
     rng = random.Random(seed)
     schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
     runs = Executor(schema.services)
@@ -117,13 +118,38 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
         return sql, result, warnings
 
     found = [await run_sql(one, sql) for sql in TABLES]
-    for _ in range(60):
-        found.append(await run_sql(one, random_statement(rng)))
+    for sql in script or (random_statement(rng) for _ in range(60)):
+        found.append(await run_sql(one, sql))
         reader = one if rng.random() < 0.3 else other
         found += [await run_sql(reader, f"SELECT * FROM {name} ORDER BY 1, 2") for name in NAMES]
     await run_sql(one, "COMMIT")
     found += [await run_sql(other, f"SELECT * FROM {name} ORDER BY 1, 2") for name in NAMES]
     return found
+
+
+JOINS_AND_VARIABLES = (
+    "INSERT INTO item (id, n) VALUES " + ", ".join(f"({n}, {n * 7 % 11})" for n in range(1, 21)),
+    "INSERT INTO pair (a, b) SELECT a, id FROM item, (SELECT 'x' a UNION SELECT 'y') q WHERE id < 6",
+    "SET @n = 0",
+    "UPDATE item LEFT JOIN pair ON b = id % 7 SET n = n + 1, v = v + 1",
+    "UPDATE item SET price = @n WHERE (@n := @n + 1) % 2 LIMIT 7",
+    "UPDATE item SET f = (@n := @n + 1) WHERE (@n := @n + 1) % 3 ORDER BY -n, id LIMIT 9",
+    "UPDATE item JOIN pair ON b = id % 7 SET n = n + 1 WHERE (@n := @n + 1) > 0",
+    "UPDATE item JOIN pair ON b = id % 7 SET n = n + 1, v = v + 1 WHERE (@n := @n + 1) > 0",
+    "DELETE FROM item WHERE (@n := @n + 1) % 2 ORDER BY -n, id LIMIT 3",
+    "DELETE item, pair FROM item JOIN pair ON b = id % 7 WHERE b < 3 AND (@n := @n + 1) > 0",
+    "DELETE item, pair FROM item LEFT JOIN pair ON b = id % 7 WHERE id > 4",
+    "SELECT @n",
+)
+
+
+def test_spooled_joins_and_stateful_conditions_match_small_ones(tmp_path: Path, monkeypatch) -> None:
+    script = partial(run_random_script, 0, script=JOINS_AND_VARIABLES)
+    expected = with_session(tmp_path / "small", script)
+    assert not [outcome for outcome in expected if isinstance(outcome[1], int)]
+    used = treat_writes_as_large(monkeypatch)
+    assert with_session(tmp_path / "large", script) == expected
+    assert used["update"] and used["delete"]
 
 
 @pytest.mark.parametrize("seed", mark_seeds(range(6), default=(0, 1)))
