@@ -504,6 +504,11 @@ class Store:
         """Move the position forward. This must precede the rows of that commit."""
     def save(self, volume: str, tables: Sequence[tuple[Table, bytes]], spares_disk: bool) -> bool:
         """Make the position and `tables` durable, each with a note. Return False if one of them has been redefined."""
+    def read_ahead(self, offset: int) -> int:
+        """Have the kernel cache some of the file from `offset` on, and return where to continue. Raises OSError."""
+    @property
+    def disk_waits(self) -> int:
+        """The number of reads of pages that the kernel had not cached."""
     def hurry(self) -> None:
         """Let a running save use the disk's full speed. All other writes to the file wait for it."""
     def close(self) -> None:

@@ -4,7 +4,7 @@ By default glibc raises its mmap threshold as large blocks are freed, and uses o
 second then fragment the heap until it is twice its live size. A fixed low threshold avoids that, but slows bulk work by
 a tenth, so the threshold is raised while bulk work lasts. Transparent huge pages are also enabled only for bulk work;
 otherwise the kernel keeps merging sparsely used pages into 2 MiB pages. An instance that has used up its `memory_bytes`
-does without both, and returns freed memory more often.
+does without huge pages, and returns freed memory more often.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _POLL_S = 0.1
 #: The minimum interval of malloc_trim, and the maximum share of time spent in it, since it blocks allocations.
 _TRIM_S, _TRIM_SHARE = 2.0, 0.001
 #: The same while the instance exceeds its total.
-_URGENT_TRIM_S, _URGENT_TRIM_SHARE = 0.2, 0.01
+_URGENT_TRIM_S, _URGENT_TRIM_SHARE = 1.0, 0.01
 
 _LIBC = ctypes.CDLL(None)
 _IS_GLIBC = hasattr(_LIBC, "mallopt") and hasattr(_LIBC, "malloc_trim")
@@ -54,17 +54,21 @@ def _allow_huge_pages(allowed: bool) -> None:
     _LIBC.prctl(_PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (not allowed, 0, 0, 0)))
 
 
-def set_bulk_mode(is_bulk: bool) -> float:
-    """Switch bulk mode on or off and return the CPU seconds used. Off trims the heap, so call it in a worker thread."""
+def set_bulk_mode(is_bulk: bool, is_over: bool = False) -> float:
+    """Switch bulk mode on or off, and return the CPU seconds used. Call this on a worker thread.
+
+    It also returns freed memory, except during bulk work within `memory_bytes`.
+    """
+    keeps_memory = is_bulk and not is_over
     began_s = time.thread_time()
     if _IS_GLIBC:
         large_bytes = _LARGE_IN_BULK_BYTES if is_bulk else _LARGE_BYTES
         _LIBC.mallopt(_M_MMAP_THRESHOLD, large_bytes)
         _LIBC.mallopt(_M_TRIM_THRESHOLD, 2 * large_bytes)
-        _allow_huge_pages(is_bulk)
-        if not is_bulk:
+        _allow_huge_pages(keeps_memory)
+        if not keeps_memory:
             _LIBC.malloc_trim(0)
-    if not is_bulk:
+    if not keeps_memory:
         pa.default_memory_pool().release_unused()
         release_unused_memory()
     return time.thread_time() - began_s
@@ -97,14 +101,14 @@ def _read_resident_bytes(statm: BinaryIO) -> int:
 
 async def adapt_to_workload(total_bytes: int) -> None:
     """Adapt the malloc settings to the workload until cancelled. `total_bytes` is `memory_bytes`, or 0."""
-    detector, was_bulk, changed_s, took_s = BulkDetector(), False, time.monotonic(), 0.0
+    detector, last_mode, changed_s, took_s = BulkDetector(), (False, False), time.monotonic(), 0.0
     with Path("/proc/self/statm").open("rb", buffering=0) as statm:
         while True:
             now_s = time.monotonic()
             detector.update(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt)
             is_over = bool(total_bytes) and _read_resident_bytes(statm) > total_bytes
-            is_bulk = detector.is_bulk and not is_over
+            mode = detector.is_bulk, is_over
             interval_s, share = (_URGENT_TRIM_S, _URGENT_TRIM_SHARE) if is_over else (_TRIM_S, _TRIM_SHARE)
-            if is_bulk != was_bulk or now_s > changed_s + max(interval_s, took_s / share):
-                was_bulk, changed_s, took_s = is_bulk, now_s, await asyncio.to_thread(set_bulk_mode, is_bulk)
+            if mode != last_mode or now_s > changed_s + max(interval_s, took_s / share):
+                last_mode, changed_s, took_s = mode, now_s, await asyncio.to_thread(set_bulk_mode, *mode)
             await asyncio.sleep(_POLL_S)

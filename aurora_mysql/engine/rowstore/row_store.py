@@ -24,6 +24,7 @@ from aurora_mysql.engine.rowstore.catch_up import CatchUp, RedoSource
 from aurora_mysql.engine.rowstore.load_policy import Coverage, must_stay
 from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
+from aurora_mysql.engine.rowstore.read_ahead import read_ahead_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
@@ -108,6 +109,7 @@ class RowStore:
         """Start catching up with what the previous process has saved, and saving. This precedes all commits."""
         self._start_service(self._evict_regularly())
         self._start_service(merge_regularly(self.file, self._workers, self.saver))
+        self._start_service(read_ahead_regularly(self.file, self._workers))
         sizes = await self._workers.run(self._workers.column_store.table_rows)
         if self._redo is not None:
             await self._open_saved(self._redo)

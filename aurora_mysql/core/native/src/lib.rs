@@ -2,6 +2,7 @@
 //!
 //! Only the `python` module calls the interpreter. Everything else can run on any thread without the GIL.
 
+mod allocator;
 mod binlog;
 mod bloom;
 mod collation;
@@ -38,7 +39,3 @@ mod tls;
 mod transaction;
 mod value;
 mod write;
-
-/// Threads free much of what other threads have allocated, for which glibc's allocator took a sixth of a commit's time.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -104,8 +104,6 @@ mod _native {
     #[pymodule_init]
     fn init(_module: &Bound<PyModule>) -> PyResult<()> {
         crate::panics::install_hook(crate::quarantine::record_running);
-        // Many threads fill and evict the row store's cache. Each would otherwise keep the free space in its own pages.
-        mimalloc::option_set(mimalloc::sys::mi_option_page_reclaim_on_free, -1);
         Ok(())
     }
 }

@@ -152,6 +152,15 @@ impl Store {
         Ok(py.detach(|| self.0.save(volume, &tables, spares_disk))?)
     }
 
+    fn read_ahead(&self, py: Python, offset: u64) -> PyResult<u64> {
+        Ok(py.detach(|| self.0.file.read_ahead(offset))?)
+    }
+
+    #[getter]
+    fn disk_waits(&self) -> u64 {
+        self.0.file.disk_waits.load(Relaxed)
+    }
+
     fn hurry(&self) {
         self.0.file.hurry();
     }

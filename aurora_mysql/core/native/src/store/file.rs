@@ -26,6 +26,9 @@ const GROUP_PAGES: u64 = (PAGE_BYTES / SEAL_BYTES) as u64;
 /// If the kernel still lacks a page after this many reads, its file system can't say what is cached.
 const MAX_FETCHES: usize = 8;
 const READ_AHEAD_BYTES: u64 = 256 << 10;
+/// One step of `read_ahead` has this many parts. The kernel may cut a larger request short.
+const PARTS_PER_STEP: u64 = 32;
+const PART_BYTES: u64 = 128 << 10;
 
 pub struct EncryptedFile {
     disk: Box<dyn Disk>,
@@ -41,6 +44,8 @@ pub struct EncryptedFile {
     /// A write that would grow the file beyond this size fails.
     pub limit_bytes: AtomicU64,
     pub pages_read: AtomicU64,
+    /// Counts the reads of pages that the kernel had not cached.
+    pub disk_waits: AtomicU64,
     /// Otherwise, every thread waits for the disk (see `page_waits.rs`).
     pub reports_misses: AtomicBool,
 }
@@ -68,6 +73,7 @@ impl EncryptedFile {
             size_bytes: size_bytes.into(),
             limit_bytes: limit_bytes.into(),
             pages_read: 0.into(),
+            disk_waits: 0.into(),
             reports_misses: false.into(),
         }))
     }
@@ -119,6 +125,17 @@ impl EncryptedFile {
         }
     }
 
+    /// Has the kernel cache some of the file from `offset` on, and returns where to continue.
+    pub fn read_ahead(&self, offset: u64) -> io::Result<u64> {
+        (0..PARTS_PER_STEP).for_each(|part| self.disk.advise(offset + part * PART_BYTES, PART_BYTES, Advice::WillNeed));
+        // Waiting for the last page keeps the disk's queue short for commits.
+        let end = offset + PARTS_PER_STEP * PART_BYTES;
+        match self.disk.read(end - 1, &mut [0]) {
+            Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => Err(error),
+            _ => Ok(end),
+        }
+    }
+
     /// Reads an encrypted page and returns its seal, unless that needs a wait.
     fn read_sealed(&self, number: u64, page: &mut [u8], may_wait: bool) -> io::Result<Option<Seal>> {
         let (mut seal, (seal_at, page_at)) = (Seal::default(), locate(number));
@@ -131,9 +148,14 @@ impl EncryptedFile {
     fn read_page(&self, number: u64, page: &mut [u8]) -> io::Result<bool> {
         let describe = |error| io::Error::other(format!("page {number} can't be read: {error}"));
         let (may_wait, is_scan) = (self.may_wait(), continues_scan(number));
-        let mut seal = self.read_sealed(number, page, may_wait && !is_scan).map_err(describe)?;
+        let mut seal = self.read_sealed(number, page, false).map_err(describe)?;
+        if seal.is_none() {
+            self.disk_waits.fetch_add(1, Relaxed);
+        }
         if seal.is_none() && may_wait {
-            self.disk.advise(locate(number).1, READ_AHEAD_BYTES, Advice::WillNeed);
+            if is_scan {
+                self.disk.advise(locate(number).1, READ_AHEAD_BYTES, Advice::WillNeed);
+            }
             seal = self.read_sealed(number, page, true).map_err(describe)?;
         }
         let Some(seal) = seal else { return Ok(false) };

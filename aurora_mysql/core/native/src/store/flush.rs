@@ -105,11 +105,12 @@ impl Store {
             changes.iter().for_each(|change| flushed_keys.insert(KeyHash::new(change.key)));
         }
         let later_rows = table.data.bulk_writes.lock().unwrap().record_written(changes.len(), Instant::now());
+        let bulk_rows = later_rows.filter(|_| !is_loading);
         let (mut new_rows, mut old, mut buffer) = (EntryBuffer::default(), Vec::new(), Vec::new());
         let mut rows = changes.chunk_by(|one, next| one.key == next.key).peekable();
         while rows.peek().is_some() {
-            let (mut existing, mut replaced) = (writer.open_existing(id)?, 0);
-            while let Some(versions) = rows.next_if(|_| replaced < KEYS_PER_WRITE) {
+            let (mut existing, mut scattered) = (writer.open_existing(id)?, 0);
+            while let Some(versions) = rows.next_if(|_| scattered < KEYS_PER_WRITE) {
                 let Change { key, record, .. } = versions[versions.len() - 1];
                 // During a load, a deleted row leaves a tombstone, which keeps the load from bringing it back.
                 let stored = (is_loading || !record.is_deleted()).then(|| table.definition.shrink(record, &mut buffer));
@@ -118,13 +119,17 @@ impl Store {
                     new_rows.push_pair(key, stored);
                 }
                 derived.add(if is_found { Record(&old) } else { Record::TOMBSTONE }, versions);
-                replaced += usize::from(is_found);
+                scattered += usize::from(is_found || bulk_rows.is_none());
             }
             drop(existing);
             derived.write_undo(&mut writer)?;
+            // The searches have just cached the pages for the new rows. Those of a bulk write form one partition instead.
+            if bulk_rows.is_none() || rows.peek().is_none() {
+                writer.insert(id, &new_rows.list_pairs().collect::<Vec<_>>(), bulk_rows)?;
+                new_rows.clear();
+            }
             writer = self.commit_if(writer, rows.peek().is_some())?;
         }
-        writer = self.insert_rows(writer, id, &new_rows, later_rows.filter(|_| !is_loading))?;
         drop(new_rows);
         for (number, mut index) in derived.indexes.into_iter().enumerate().skip(1) {
             if index.removed.len() > 0 {
@@ -134,21 +139,6 @@ impl Store {
             let later_keys = (later_rows.is_some() && !index.is_filling).then_some(0);
             writer.insert(table.locate(number), &index.inserted.sort().list_pairs().collect::<Vec<_>>(), later_keys)?;
             writer = self.commit_if(writer, index.removed.len() + index.inserted.len() >= KEYS_PER_WRITE)?;
-        }
-        Ok(writer)
-    }
-
-    fn insert_rows(
-        &self,
-        mut writer: Writer,
-        id: TreeId,
-        new: &EntryBuffer,
-        later_keys: Option<usize>,
-    ) -> Result<Writer> {
-        let (pairs, step) = (new.list_pairs().collect::<Vec<_>>(), later_keys.map_or(KEYS_PER_WRITE, |_| usize::MAX));
-        for part in pairs.chunks(step) {
-            writer.insert(id, part, later_keys)?;
-            writer = self.commit_if(writer, part.len() == step)?;
         }
         Ok(writer)
     }

@@ -84,7 +84,7 @@ impl Store {
         let file = EncryptedFile::open(disk, secret, limit_bytes)?;
         file.reports_misses.store(true, SeqCst);
         let database = Database::builder()
-            .set_cache_size(cache_bytes / 5 * 4) // A cached page has a header, so the allocator gives it 5 KiB.
+            .set_cache_size(cache_bytes)
             .set_repair_callback(|repair| repair.abort()) // A saved state needs none, and a load would be as fast.
             .create_with_backend(Backend(file.clone()))?;
         let mut snapshot = Snapshot::new(database.begin_read()?, Partitions::default());
@@ -117,7 +117,7 @@ impl Store {
     }
 
     pub fn cache_bytes(&self) -> usize {
-        self.database.cache_stats().used_bytes() / 4 * 5
+        self.database.cache_stats().used_bytes()
     }
 
     /// Adds an empty table, which accepts commits and loaded rows in any order until `finish_load`.

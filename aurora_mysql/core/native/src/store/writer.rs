@@ -18,6 +18,8 @@ const MIN_PARTITION_KEYS: usize = if cfg!(test) { 5 } else { 1000 };
 /// `insert_with_room` leaves about this much of each page of 4 KiB free.
 const ROOM_BYTES: usize = 500;
 const FILLED_BYTES: usize = 3500;
+/// After this many keys that exist, the next one is written without a search first.
+const MIN_HITS: usize = if cfg!(test) { 1 } else { 8 };
 const PAIR_OVERHEAD_BYTES: usize = 8;
 
 /// A transaction of redb, and the partitions that the file will have after it.
@@ -52,7 +54,7 @@ impl Writer {
             parts.extend(last_key.map(|last_key| (partition, last_key, tree)));
         }
         parts.sort_by_key(|(partition, ..)| partition.filter.is_none());
-        Ok(ExistingKeys { id, parts })
+        Ok(ExistingKeys { id, parts, hits: 0 })
     }
 
     /// Adds ascending keys. A tree of one partition keeps those that it has, and any other tree must lack them.
@@ -91,24 +93,29 @@ pub struct ExistingKeys<'a> {
     id: TreeId,
     /// The partitions that are not empty, each with its last key.
     parts: Vec<(&'a Partition, Vec<u8>, BTreeMut<'a>)>,
+    /// The number of keys that were found in the first partition since one was not.
+    hits: usize,
 }
 
 impl ExistingKeys<'_> {
     /// Replaces the value of a key, or with `None` removes the key. Returns false, having done nothing, if it is absent.
     pub fn replace(&mut self, key: &[u8], value: Option<&[u8]>, old: &mut Vec<u8>) -> Result<bool> {
-        let hash = self.id.hash(key);
-        for (partition, last_key, tree) in &mut self.parts {
+        let (hash, hits) = (self.id.hash(key), std::mem::take(&mut self.hits));
+        for (number, (partition, last_key, tree)) in self.parts.iter_mut().enumerate() {
             if !partition.may_contain(hash) || key > &last_key[..] {
                 continue;
             }
             let found = match value {
                 None => tree.remove(key)?,
-                Some(_) if tree.get(key)?.is_none() => None,
+                Some(_) if (number > 0 || hits < MIN_HITS) && tree.get(key)?.is_none() => continue,
                 Some(value) => tree.insert(key, value)?,
             };
-            if let Some(found) = found {
-                found.value().clone_into(old);
+            if found.map(|found| found.value().clone_into(old)).is_some() {
+                self.hits = if number == 0 { hits + 1 } else { 0 };
                 return Ok(true);
+            }
+            if value.is_some() {
+                tree.remove(key)?;
             }
         }
         Ok(false)
