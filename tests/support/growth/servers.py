@@ -191,7 +191,6 @@ class MeasuredCluster(MeasuredServer):
         done = ask_process(data_dir, writer, "checkpoint", TIMEOUT_S)
         below_lsn = done["kept_lsn"] + 1
         ask_process(data_dir, writer, "collect", TIMEOUT_S, below_lsn=below_lsn, data_bytes=done["data_bytes"])
-        self._wait_until_idle()
 
 
 class MeasuredMySql(MeasuredServer):

@@ -2,8 +2,11 @@
 
 import os
 import random
+import subprocess
+import sys
 import tempfile
 import uuid
+from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -81,3 +84,25 @@ def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, file,
     while store.merge(quiet_s=0):
         assert_searchable(table, parts)
     assert not store.unmerged_partitions and measure_row_bytes(store, file) < 560
+
+
+FILL_CACHE_IN_TURN = """
+import os, random, tempfile
+from concurrent.futures import ThreadPoolExecutor
+from aurora_mysql.core._native import Store, release_unused_memory
+from tests.support.process_cost import resident_kib
+
+store = Store(tempfile.TemporaryFile(), b"", 32 << 20, 1 << 30)
+table, rng = store.create_table((["int", "text"], 2, [], [[(0, None)]], [])), random.Random(1)
+table.finish_load(0)
+for lsn, thread in enumerate([ThreadPoolExecutor(1) for _ in range(14)], 1):
+    table.apply((), [(rng.getrandbits(60), "x" * 900) for _ in range(4000)], lsn, lsn)
+    thread.submit(store.flush, lsn).result()
+    release_unused_memory()
+    print(resident_kib(os.getpid()) >> 10)
+"""
+
+
+def test_idle_threads_do_not_keep_the_memory_of_evicted_pages():
+    sizes_mib = subprocess.check_output([sys.executable, "-c", FILL_CACHE_IN_TURN], cwd=Path(__file__).parents[3]).split()
+    assert int(sizes_mib[-1]) - int(sizes_mib[5]) < 80, sizes_mib
