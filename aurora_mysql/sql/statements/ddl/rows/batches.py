@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
-from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from functools import partial
@@ -18,7 +17,6 @@ from aurora_mysql.catalog.duckdb_schema import key_column_name, quote
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.values.wide_decimal import from_bignum, is_wide
 from aurora_mysql.catalog.values.zero_date import FIRST_DAY, LAST_DAY, decode_day_number
-from aurora_mysql.encryption.spill_file import ReadBlock, SpillFile
 from aurora_mysql.engine.columnstore.snapshot import Snapshot, end_snapshot, open_snapshot
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_type
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
@@ -26,10 +24,11 @@ from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
-from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.redo.column_rows import ColumnRows, pack_arrow, unpack_arrow
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.rows.sorter import BatchSorter
 from aurora_mysql.util.system_memory import memory_bytes
 from aurora_mysql.util.threads import create_on_thread
 
@@ -144,48 +143,52 @@ class TableScan:
         self._run, self._table, self._snapshot, self._is_ordered = run, table, snapshot, is_ordered
         self.lsn = snapshot.base_lsn
         self._readers = ExitStack()
-        self._reader: Iterator[pa.RecordBatch] | None = None
-        self._sorted: deque[ReadBlock] | None = None
+        self._schema = pa.schema([(column.name, arrow_type(column.type)) for column in table.columns])
+        self._fetched: Iterator[pa.RecordBatch] | None = None
+        self._sorted: Iterator[pa.RecordBatch] | None = None
 
     async def read(self) -> pa.Table | None:
         """Return the next batch, or None at the end."""
-        if (blocks := self._sorted) is not None:
-            return await asyncio.to_thread(lambda: unpack_arrow(blocks.popleft()()).table) if blocks else None
-        batch = await run_on_column_store(self._run, self._read, self._snapshot.cursor)
-        if self._is_ordered and batch is not None:
-            # An open sort would keep most of DuckDB's memory, and the applier would exceed the limit for the copy.
-            spill, self._sorted = partial(self._spill, SpillFile(self._run.engine.directory, BATCH_BYTES)), deque()
-            while (block := await run_on_column_store(self._run, spill, self._snapshot.cursor)) is not None:
-                self._sorted.append(block)
-        return batch
+        if self._is_ordered and self._sorted is None:
+            sorter = BatchSorter(self._run.engine, self._schema)
+            while await run_on_column_store(self._run, partial(self._sort_part, sorter), self._snapshot.cursor):
+                pass
+            self._sorted = sorter.read(self._fetch_rows)
+        return await run_on_column_store(self._run, self._read, self._snapshot.cursor)
 
-    def _spill(self, file: SpillFile, cursor: duckdb.DuckDBPyConnection) -> ReadBlock | None:
-        if (batch := self._read(cursor)) is None:
+    def _sort_part(self, sorter: BatchSorter, cursor: duckdb.DuckDBPyConnection) -> bool:
+        if (part := self._fetch(cursor)) is None:
             self._readers.close()
-            return None
-        try:
-            return file.append(pack_arrow(ColumnRows(batch)))
-        except OSError as error:
-            raise mysql_error(1114, self._table.name) from error
+            return False
+        sorter.add(part.columns[-1], self._cast(part))
+        return True
 
     def _read(self, cursor: duckdb.DuckDBPyConnection) -> pa.Table | None:
-        table, parts, rows, size_bytes = self._table, [], 0, 0
-        if self._reader is None:
-            sql = f"SELECT {', '.join(map(select_column, table.columns))} FROM {self._snapshot.get_source(table)} t"
+        parts, rows, size_bytes = [], 0, 0
+        while rows < BATCH_ROWS and size_bytes < BATCH_BYTES:
+            if (part := self._fetch(cursor) if self._sorted is None else next(self._sorted, None)) is None:
+                break
+            parts.append(self._cast(part))
+            rows, size_bytes = rows + part.num_rows, size_bytes + part.nbytes
+        return pa.Table.from_batches(parts).combine_chunks() if rows else None
+
+    def _cast(self, part: pa.RecordBatch) -> pa.RecordBatch:
+        arrays = [part.column(at).cast(kind) for at, kind in enumerate(self._schema.types)]
+        return pa.record_batch(arrays, schema=self._schema)
+
+    def _fetch(self, cursor: duckdb.DuckDBPyConnection) -> pa.RecordBatch | None:
+        """Return DuckDB's next rows. For an ordered scan, their last column is the sort key."""
+        if self._fetched is None:
+            table, items = self._table, list(map(select_column, self._table.columns))
             if self._is_ordered:
-                sql += f" ORDER BY {', '.join('t.' + quote(key_column_name(table, c)) for c in table.key_columns)}"
-            self._reader = iter(self._readers.enter_context(cursor.sql(sql).to_arrow_reader(self._fetch_rows)))
+                keys = (f"t.{quote(key_column_name(table, name))}, 'ASC NULLS LAST'" for name in table.key_columns)
+                items.append(f"create_sort_key({', '.join(keys)})")
+            result = cursor.sql(f"SELECT {', '.join(items)} FROM {self._snapshot.get_source(table)} t")
+            self._fetched = iter(self._readers.enter_context(result.to_arrow_reader(self._fetch_rows)))
         try:
-            while rows < BATCH_ROWS and size_bytes < BATCH_BYTES and (part := next(self._reader, None)) is not None:
-                parts.append(part)
-                rows, size_bytes = rows + part.num_rows, size_bytes + part.nbytes
+            return next(self._fetched, None)
         except OSError as error:
             raise rebuild_duckdb_error(str(error)) from None
-        if not rows:
-            return None
-        fetched = pa.Table.from_batches(parts).combine_chunks()
-        arrays = [array.cast(arrow_type(c.type)) for array, c in zip(fetched.columns, table.columns, strict=True)]
-        return pa.table(arrays, names=[column.name for column in table.columns])
 
     def close(self) -> None:
         """End the snapshot. Call on a worker thread."""
@@ -199,8 +202,8 @@ async def open_scan(run: DdlRun, table: Table, *, is_ordered: bool) -> AsyncIter
     engine, options = run.engine, run.engine.options
     await engine.apply_queue.wait(engine.visible_lsn)
     row_bytes, total_bytes = await _measure_strings(run, table)
-    # DuckDB rounds its buffers up to a power of two, and a sort holds its own copy of the scanned values.
-    scan_bytes = min(_SCANNED_ROWS * options.duckdb_threads * row_bytes, total_bytes) * (4 if is_ordered else 2)
+    # DuckDB rounds its buffers up to a power of two.
+    scan_bytes = min(_SCANNED_ROWS * options.duckdb_threads * row_bytes, total_bytes) * 2
     is_wide_table = _SCANNED_ROWS * row_bytes > options.memory_limit_bytes // 8
     async with _reserving_memory(run, scan_bytes if is_wide_table else 0):
         await engine.apply_queue.wait(engine.visible_lsn)
