@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Generator
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.core._native import Records, Store, StoreError, Table, UnstorableError
+from aurora_mysql.core._native import Filler, Records, Store, StoreError, Table, UnstorableError
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_copy import STORE_ERRORS, TableCopy, count_rows
 from aurora_mysql.engine.rowstore.table_rows import TableRows
@@ -97,14 +98,22 @@ class TableLoader:
                 if lsn > stored.bulk_lsn and not copy.is_dropped:
                     copy.add_change(lsn, change, horizon_lsn, rows)
             await self._apply_queue.wait(max(stored.bulk_lsn, self._apply_queue.applied_lsn), [table])
-            filler = native.begin_load(self._file.path.parent)
-            await self._workers.run_steps(self._encode(stored, store, native), filler.load)
-            stored.filler = filler
-            await self._workers.run(filler.finish)
-            stored.filler = None
+            with nullcontext() if policy.is_small else self._file.favouring_fill():
+                await self._fill(stored, store, native)
             self._file.schedule_flush()
             copy.complete(self._get_changed_lsn(table.id))
             policy.record_load(stored.hits)
+
+    async def _fill(self, stored: TableRows, store: Store, native: Table) -> None:
+        filler, parts = native.begin_load(self._file.path.parent), self._encode(stored, store, native)
+        if stored.keys.table.is_rebuild:  # no client needs this table yet
+            pauses = Pauses(lambda: self._file.position[0], 1)
+            await self._workers.run_steps(pauses.add_to(_fill_in_steps(filler, parts, pauses)))
+            return
+        await self._workers.run_steps(parts, filler.load)
+        stored.filler = filler
+        await self._workers.run(filler.finish)
+        stored.filler = None
 
     async def _count_rows(self, stored: TableRows) -> None:
         """Update the table's size once DuckDB has its last bulk change."""
@@ -155,3 +164,13 @@ class TableLoader:
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)
+
+
+def _fill_in_steps(
+    filler: Filler, parts: Generator[Records, None, None], pauses: Pauses
+) -> Generator[bool, None, None]:
+    with closing(parts):
+        for part in parts:
+            filler.load(part)
+            yield True
+    filler.finish(pauses.pause)

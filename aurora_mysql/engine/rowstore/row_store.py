@@ -8,7 +8,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +25,7 @@ from aurora_mysql.engine.rowstore.loader import TableLoader
 from aurora_mysql.engine.rowstore.merger import merge_regularly
 from aurora_mysql.engine.rowstore.read_ahead import read_ahead_regularly
 from aurora_mysql.engine.rowstore.redefinition import plan_more_indexes, plan_redefinition
+from aurora_mysql.engine.rowstore.save_schedule import SAVE_INTERVAL_S, SaveSchedule
 from aurora_mysql.engine.rowstore.saved_state import Saver, open_saved_state
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.table_changes import TableChanges
@@ -44,10 +44,6 @@ log = logging.getLogger(__name__)
 #: Columnar changes, and those that take a commit beyond this many rows, are bulk changes. They are too large to overlay
 #: on DuckDB row by row, so DuckDB reads and new snapshots wait for the applier.
 BULK_ROWS = 10_000
-#: The store is saved after this long, and earlier after this many changed rows, which a crash would have to replay.
-#: More saves would write the same pages to the disk more often.
-_SAVE_INTERVAL_S, _SAVE_ROWS = 30.0, 50_000
-_SAVE_CHECKS_PER_INTERVAL = 3
 #: Statements wait this long for the catch-up of a large table, which DuckDB's scans would only slow down.
 _MAX_LARGE_WAIT_S = 30.0
 #: Unused tables are looked for this often.
@@ -99,7 +95,7 @@ class RowStore:
         self._sizes: Counter[str] = Counter()
         #: The copies for whose backlog further commits must wait.
         self._overloaded: set[TableCopy] = set()
-        self._unsaved_rows = 0
+        self._save_schedule = SaveSchedule(self.file, self.warming.has_built)
         #: The LSN of the newest bulk change of any table.
         self.bulk_lsn = 0
         self.misses = 0
@@ -248,19 +244,12 @@ class RowStore:
 
     async def _save_regularly(self) -> None:
         while True:
-            for _ in range(_SAVE_CHECKS_PER_INTERVAL):
-                with suppress(TimeoutError):
-                    async with asyncio.timeout(_SAVE_INTERVAL_S / _SAVE_CHECKS_PER_INTERVAL):
-                        await self.warming.has_built.wait()
-                if self._unsaved_rows >= _SAVE_ROWS or self.warming.has_built.is_set():
-                    break
-            self._unsaved_rows = 0
-            self.warming.has_built.clear()
+            await self._save_schedule.wait_until_due()
             if self._catch_up is None and not any(one.copy or one.loading for one in self._tables.values()):
                 if self.file.store is not None:
                     self.file.discard()  # the file would keep most of its size
             else:
-                await self.saver.save(_SAVE_INTERVAL_S)
+                await self.saver.save(SAVE_INTERVAL_S)
 
     async def _evict_regularly(self) -> None:
         while True:
@@ -435,7 +424,7 @@ class RowStore:
                         if copy.is_overloaded:
                             self._overloaded.add(copy)
                     is_changed = True
-            self._unsaved_rows += rows
+                    self._save_schedule.unsaved_rows += count
         if is_changed and not self.file.schedule_flush():
             self._shed_load()
 

@@ -9,8 +9,9 @@ import shutil
 import sys
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
@@ -33,6 +34,8 @@ _MIN_MEMORY_BYTES = 1 << 20
 #: A larger flush costs less per row, but scans must skip the deleted rows that wait for it.
 _MAX_FLUSH_BYTES = 32 << 20
 _FLUSH_INTERVAL_S = 5.0
+#: A large load or index build postpones regular flushes and saves by up to these times.
+_FILL_FLUSH_DELAY_S, _FILL_SAVE_DELAY_S = 25.0, 120.0
 #: The memtables may reach this many times the size that starts a flush, and at least this size.
 _OVERLOAD_FACTOR, _MIN_OVERLOAD_BYTES = 4, 64 << 20
 
@@ -73,6 +76,8 @@ class StoreFile:
         self._flushing: asyncio.Future[None] | None = None
         self._needs_flush = False
         self._earlier_reads = 0
+        self._has_no_fill = asyncio.Event()
+        self._has_no_fill.set()
 
     @property
     def size_bytes(self) -> int:
@@ -99,6 +104,23 @@ class StoreFile:
     async def wait_for_flush(self) -> None:
         if self._flushing is not None:
             await asyncio.wait((self._flushing,))
+
+    @contextmanager
+    def favouring_fill(self) -> Iterator[None]:
+        """Flush and save rarely during a large load or build, which can write only one part between two of those."""
+        self._has_no_fill.clear()
+        try:
+            yield
+        finally:
+            self._has_no_fill.set()
+            self._cancel_timer()
+            self.schedule_flush()
+
+    async def wait_for_fill(self) -> None:
+        """Wait until a regular save may begin."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_FILL_SAVE_DELAY_S):
+                await self._has_no_fill.wait()
 
     @property
     def is_durable(self) -> bool:
@@ -226,7 +248,8 @@ class StoreFile:
         if store.memtable_bytes >= self.flush_bytes:
             self._start_flush(store)
         elif self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(_FLUSH_INTERVAL_S, self._start_flush, store)
+            delay_s = _FLUSH_INTERVAL_S + (0 if self._has_no_fill.is_set() else _FILL_FLUSH_DELAY_S)
+            self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_flush, store)
         return True
 
     def _start_flush(self, store: Store) -> None:

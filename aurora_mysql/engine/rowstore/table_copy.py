@@ -16,6 +16,7 @@ from aurora_mysql.core._native import Records, Store, StoreError, Table, Unstora
 from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.layout import Batch, StoreLayout
 from aurora_mysql.engine.rowstore.load_policy import SMALL_TABLE_ROWS
+from aurora_mysql.engine.rowstore.pauses import Pauses
 from aurora_mysql.engine.rowstore.redefinition import Redefinition
 from aurora_mysql.engine.rowstore.store_file import StoreFile
 from aurora_mysql.engine.rowstore.unapplied import LoggedChange
@@ -35,6 +36,8 @@ MAX_INLINE_ROWS = 2000
 _MIN_BULK_ROWS, _MIN_INGESTED_ROWS = 500, 20_000
 #: Further commits wait once this many rows of several commits have queued up.
 _MAX_BACKLOG_ROWS = 100_000
+#: While clients commit, a prefetch pauses for this many times its CPU time. They cache the pages that they need anyway.
+_PREFETCH_PAUSE_RATIO = 9
 #: What the store, DuckDB and Arrow raise when a table can't be stored.
 STORE_ERRORS = (StoreError, UnstorableError, OSError, StorageError, duckdb.Error, pa.ArrowException)
 
@@ -127,8 +130,9 @@ class TableCopy:
                     start = native.prefetch(index, start)
                     yield True
 
-        async with self._workers.large_jobs:
-            await self._workers.run_steps(read(self.native, len(self.layout.indexes)))
+        pauses = Pauses(lambda: self._file.position[0], _PREFETCH_PAUSE_RATIO)
+        async with self._workers.prefetches:
+            await self._workers.run_steps(pauses.add_to(read(self.native, len(self.layout.indexes))))
 
     async def wait_until_idle(self, ctx: Interruptible | None = None) -> None:
         while self._applying is not None:
@@ -239,10 +243,15 @@ class TableCopy:
     async def _build(self) -> None:
         async with self._workers.large_jobs:
             if self.native.has_unbuilt_indexes:
-                await self._workers.run_steps(self._build_steps(self.native, self._defined_lsn))
+                pauses = Pauses(lambda: self._file.position[0], 1)
+                steps = self._build_steps(self.native, self._defined_lsn, pauses.pause)
+                with self._file.favouring_fill():
+                    await self._workers.run_steps(pauses.add_to(steps))
         self._building = None
 
-    def _build_steps(self, native: Table, lsn: int) -> Generator[bool, None, None]:
+    def _build_steps(
+        self, native: Table, lsn: int, pause: Callable[[], None] | None = None
+    ) -> Generator[bool, None, None]:
         self._file.update_limit(self.store)
         filler = native.begin_build(self._file.path.parent, lsn)
         try:
@@ -251,7 +260,7 @@ class TableCopy:
                 self._file.update_limit(self.store)
         except UnstorableError as error:
             raise ReloadError(error) from None
-        filler.finish()
+        filler.finish(pause)
 
 
 def _split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:

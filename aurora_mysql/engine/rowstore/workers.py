@@ -20,6 +20,8 @@ class Workers:
     def __init__(self, executor: Executor, column_store: ColumnStore) -> None:
         self._executor, self.column_store = executor, column_store
         self.large_jobs, self.small_jobs = asyncio.Semaphore(1), asyncio.Semaphore(4)
+        #: Prefetches pause for long, so no load waits for them.
+        self.prefetches = asyncio.Semaphore(1)
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:

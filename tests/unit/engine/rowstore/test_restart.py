@@ -10,7 +10,7 @@ import pytest
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine import commit_log
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.rowstore import catch_up, load_policy, row_store, table_copy
+from aurora_mysql.engine.rowstore import catch_up, load_policy, save_schedule, table_copy
 from aurora_mysql.engine.rowstore.store_file import FILE_NAME, NEWEST
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import QuorumLostError
@@ -88,7 +88,7 @@ def test_an_old_snapshot_does_not_hold_back_a_save(tmp_path):
 
 
 def test_the_store_is_saved_regularly_and_encrypted_and_deleted_when_it_is_empty(tmp_path, monkeypatch):
-    monkeypatch.setattr(row_store, "_SAVE_INTERVAL_S", 0.01)
+    monkeypatch.setattr(save_schedule, "SAVE_INTERVAL_S", 0.01)
 
     async def work(instance):
         await instance.run(CREATE, "INSERT INTO t VALUES (1, 1, 'a secret value')")

@@ -466,7 +466,11 @@ impl Filler {
         Ok(py.detach(|| self.0.lock().unwrap().build())?)
     }
 
-    fn finish(&self, py: Python) -> PyResult<()> {
-        Ok(py.detach(|| self.0.lock().unwrap().finish())?)
+    #[pyo3(signature = (pause=None))]
+    fn finish(&self, py: Python, pause: Option<Py<PyAny>>) -> PyResult<()> {
+        let call = |pause: &Py<PyAny>| {
+            Python::attach(|py| pause.call0(py).map_or_else(|error| error.write_unraisable(py, None), drop));
+        };
+        Ok(py.detach(|| self.0.lock().unwrap().finish(&|| pause.iter().for_each(call)))?)
     }
 }

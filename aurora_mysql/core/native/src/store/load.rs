@@ -117,11 +117,11 @@ impl Filler {
         Ok(!is_done)
     }
 
-    /// Writes all that was collected.
-    pub fn finish(&mut self) -> Result<()> {
+    /// Writes all that was collected. `pause` is called between the parts, while no lock of the store is held.
+    pub fn finish(&mut self, pause: &dyn Fn()) -> Result<()> {
         let all: Vec<_> = [std::mem::take(&mut self.rows)].into_iter().chain(self.indexes.drain(..)).collect();
         self.progress.collected.fetch_add(all.iter().map(|pending| pending.buffer.len()).sum(), Relaxed);
-        all.into_iter().try_for_each(|pending| self.write_sorted(pending))?;
+        all.into_iter().try_for_each(|pending| self.write_sorted(pending, pause))?;
         // No write was skipped, because a table never becomes current again. The lock waits for a running flush.
         let _writing = self.store.write_lock.lock();
         if self.table.is_current() {
@@ -155,7 +155,7 @@ impl Filler {
         Ok(())
     }
 
-    fn write_sorted(&self, Pending { number, mut buffer, mut runs }: Pending) -> Result<()> {
+    fn write_sorted(&self, Pending { number, mut buffer, mut runs }: Pending, pause: &dyn Fn()) -> Result<()> {
         let mut part = EntryBuffer::default();
         let mut accept = |key: &[u8], value: &[u8]| {
             part.push_pair(key, value);
@@ -163,6 +163,7 @@ impl Filler {
                 self.write(number, &part, true)?;
                 self.progress.written.fetch_add(part.len(), Relaxed);
                 part.clear();
+                pause();
             }
             Ok(self.table.is_current())
         };
