@@ -6,6 +6,7 @@ The commit log feeds it, so it misses no kind of write. The commits stay encoded
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -15,6 +16,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.commit_log import InFlight, is_large
 from aurora_mysql.engine.keys import Key, TableKeys
+from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Row, RowsBefore, TableChange
@@ -45,13 +47,16 @@ class _Logged(NamedTuple):
 class ChangeLog:
     """Belongs to the event loop. Beyond `max_bytes` it drops everything, and sets `has_overflowed`."""
 
-    def __init__(self, table: Table, max_bytes: int, directory: Path) -> None:
+    def __init__(self, table: Table, max_bytes: int, directory: Path, throttle: Throttle) -> None:
         self._keys, self._max_bytes, self._directory = TableKeys(table), max_bytes, directory
         self._commits: deque[_Logged] = deque()
         #: The remaining parts of the large commit that was taken last.
         self._parts: Iterator[NetRows] | None = None
         self._size_bytes = 0
+        self._throttle = throttle
         self.has_overflowed = False
+        #: The number of changed rows so far, and the time for which the throttle counts each further one.
+        self.rows, self.row_s = 0, 0.0
 
     @property
     def is_filling(self) -> bool:
@@ -63,8 +68,11 @@ class ChangeLog:
 
     def add(self, item: InFlight) -> None:
         table_id = self._keys.table.id
-        if self.has_overflowed or not any([change.table_id == table_id for change in item.commit.changes]):
+        rows = sum([len(one.upserts) + len(one.deletes) for one in item.commit.changes if one.table_id == table_id])
+        if self.has_overflowed or not rows:
             return
+        self.rows += rows
+        self._throttle.charge(rows * self.row_s, time.monotonic())
         self._commits.append(_Logged(item.commit.lsn, item.parts, item.commit.size_bytes, is_large(item.commit)))
         self._size_bytes += measure_records(item.parts)
         if self._size_bytes > self._max_bytes:
@@ -136,14 +144,14 @@ def _get_before(change: TableChange) -> RowsBefore:
 class ChangeLogs:
     """The logs of the ALTER TABLE statements that are running."""
 
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
+    def __init__(self, directory: Path, throttle: Throttle) -> None:
+        self._directory, self._throttle = directory, throttle
         self._logs: list[ChangeLog] = []
 
     @contextmanager
     def follow(self, table: Table, max_bytes: int) -> Iterator[ChangeLog]:
         """Yield a log of the table's commits that become visible from now on."""
-        self._logs.append(log := ChangeLog(table, max_bytes, self._directory))
+        self._logs.append(log := ChangeLog(table, max_bytes, self._directory, self._throttle))
         try:
             yield log
         finally:

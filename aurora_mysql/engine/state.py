@@ -100,8 +100,8 @@ class EngineState:
         self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
         self.locks = LockManager(self.native.core)
         self.global_read_lock = GlobalReadLock(self.locks)
-        self.change_logs = ChangeLogs(directory)
         self.throttle = Throttle()
+        self.change_logs = ChangeLogs(directory, self.throttle)
         self.get_reader_pressure: Callable[[], float] = lambda: 0.0
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}

@@ -8,7 +8,7 @@ from __future__ import annotations
 #: Commits are not slowed below this pressure.
 MIN_PRESSURE = 0.5
 #: The time per row just above that pressure, and at the limit. It grows exponentially in between.
-_MIN_ROW_S, _MAX_ROW_S = 2e-6, 1e-3
+_MIN_ROW_S, MAX_ROW_S = 2e-6, 1e-3
 #: A reader's pressure counts up to this level, which still admits about 6,000 rows per second. A reader that can't keep
 #: up with those falls behind alone.
 MAX_READER_PRESSURE = 0.85
@@ -22,7 +22,7 @@ def compute_row_s(pressure: float) -> float:
     """Return the time that each committed row takes up, which is the inverse of the admitted rate."""
     if pressure <= MIN_PRESSURE:
         return 0.0
-    return float(_MIN_ROW_S * (_MAX_ROW_S / _MIN_ROW_S) ** min((pressure - MIN_PRESSURE) / (1 - MIN_PRESSURE), 1))
+    return float(_MIN_ROW_S * (MAX_ROW_S / _MIN_ROW_S) ** min((pressure - MIN_PRESSURE) / (1 - MIN_PRESSURE), 1))
 
 
 class Throttle:
@@ -35,9 +35,13 @@ class Throttle:
         self.throttled_s = 0.0
 
     def add(self, rows: int, pressure: float, now_s: float) -> None:
-        if row_s := compute_row_s(pressure):
+        self.charge(rows * compute_row_s(pressure), now_s)
+
+    def charge(self, time_s: float, now_s: float) -> None:
+        """Make later commits wait until `time_s` more has passed."""
+        if time_s:
             start_s = max(self._used_until_s, now_s - _MIN_DELAY_S)
-            self._used_until_s = min(start_s + rows * row_s, now_s + _MAX_DEBT_S)
+            self._used_until_s = min(start_s + time_s, now_s + _MAX_DEBT_S)
             self.throttled_s += self._used_until_s - start_s
 
     def get_delay_s(self, now_s: float) -> float:

@@ -100,7 +100,8 @@ class RowConverter:
             return pa.array(range(first, first + count), pa.uint64()).cast(kind, safe=False)
         if source is None:
             return pa.repeat(arrow_array([self.get_added_value(column)], kind)[0], count)
-        array = batch.column(self._old.position[source.name.lower()]).combine_chunks()
+        array = batch.column(self._old.position[source.name.lower()])
+        array = array.chunk(0) if array.num_chunks == 1 else array.combine_chunks()  # which copies even one chunk
         replaces_nulls = bool(array.null_count) and not column.nullable and not column.auto_increment
         if replaces_nulls and not self._turns_null_to_now(column):
             self._refuse_nulls(array, column)

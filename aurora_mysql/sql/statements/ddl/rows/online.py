@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import pyarrow as pa
@@ -16,13 +17,11 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import StageProgress
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
-from aurora_mysql.sql.statements.ddl.rows.pacing import Pacer
-from aurora_mysql.sql.statements.ddl.rows.rebuild import Validation
+from aurora_mysql.sql.statements.ddl.rows.pacing import Pacer, Rounds
+from aurora_mysql.sql.statements.ddl.rows.rebuild import Rebuild, Validation
 
-#: The table is locked after a round that was this short, because the last round takes about as long.
-_SHORT_ROUND_S = 0.2
-#: It is also locked after this many rounds in a row that each took at least this share of the shortest one.
-_MAX_SLOW_ROUNDS, _PROGRESS_RATIO = 5, 0.9
+logger = logging.getLogger(__name__)
+
 _WARMING_POLL_S = 0.02
 _DEADLOCK = 1213
 
@@ -63,29 +62,42 @@ async def _scan(run: DdlRun, work: Validation, log: ChangeLog, *, is_ordered: bo
 
 
 async def _catch_up(run: DdlRun, turn: AlterTurn, work: Validation, log: ChangeLog) -> None:
-    is_warm = work.start_warming()
-    shortest_s, slow_rounds = float("inf"), 0
-    while True:
-        # A round makes the applier work in small batches, so none runs meanwhile unless the log needs it.
-        while not is_warm() and not log.is_filling:
-            _check_can_continue(run, work, log)
-            await asyncio.sleep(_WARMING_POLL_S)
-        began_s = time.monotonic()
+    name = f"{work.old.database}.{work.old.name}"
+    logger.info("ALTER TABLE %r has read all rows, and clients have changed %d", name, log.rows)
+    if isinstance(work, Rebuild) and work.keeps_keys:
+        # The row store then loads these rows in order with the others, instead of rewriting a page for each.
         await _run_round(run, work, log)
-        round_s = time.monotonic() - began_s
-        if not is_warm():
-            continue
-        slow_rounds = 0 if round_s < _PROGRESS_RATIO * shortest_s else slow_rounds + 1
-        shortest_s = min(round_s, shortest_s)
-        if round_s < _SHORT_ROUND_S or slow_rounds >= _MAX_SLOW_ROUNDS:
-            try:
-                await turn.lock_table()
-            except MySQLError as error:
-                if error.errno != _DEADLOCK:
-                    raise
-                continue  # The other transactions go first, and the work so far is kept.
-            await _run_round(run, work, log)
-            return
+    await _wait_until(work.start_warming(), run, work, log)
+    # Without the save, a crash soon after the statement would leave clients without the table until it is loaded again.
+    saving = asyncio.create_task(work.save(), name="row-store")
+    await _wait_until(saving.done, run, work, log)
+    await saving
+    logger.info("ALTER TABLE %r has prepared the row store, and clients have changed %d rows", name, log.rows)
+    rounds, done_rows = Rounds(), 0
+    while not (rounds.should_lock and await _try_lock(turn)):
+        began_s, rows = time.monotonic(), log.rows - done_rows
+        await _run_round(run, work, log)
+        rounds.record(time.monotonic() - began_s, rows)
+        done_rows, log.row_s = done_rows + rows, rounds.row_s
+    logger.info("ALTER TABLE %r has locked the table for the last %d rows", name, log.rows - done_rows)
+    await _run_round(run, work, log)
+
+
+async def _wait_until(is_done: Callable[[], bool], run: DdlRun, work: Validation, log: ChangeLog) -> None:
+    """Wait for the row store. Rounds would slow its work down, so they run only if the log needs them."""
+    while not is_done():
+        _check_can_continue(run, work, log)
+        await (_run_round(run, work, log) if log.is_filling else asyncio.sleep(_WARMING_POLL_S))
+
+
+async def _try_lock(turn: AlterTurn) -> bool:
+    """Return False after a deadlock. The other transactions go first, and the work so far is kept."""
+    try:
+        await turn.lock_table()
+    except MySQLError as error:
+        if error.errno != _DEADLOCK:
+            raise
+    return turn.has_table
 
 
 async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
@@ -97,7 +109,8 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))
         for rows in _split(change.new_rows, work.batch_rows):
             unchecked.append(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))
-            if not work.may_defer_checks or sum(batch.nbytes for batch in unchecked) >= batches.BATCH_BYTES:
+            # Removing one of two rows with the same new key would remove both, so that check can't wait.
+            if not work.keeps_keys or sum(batch.nbytes for batch in unchecked) >= batches.BATCH_BYTES:
                 await work.check_added(pa.concat_tables(unchecked))
                 unchecked.clear()
             _add_progress(run, len(rows), len(rows))

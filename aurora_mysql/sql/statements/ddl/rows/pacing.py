@@ -1,4 +1,4 @@
-"""Pauses an online ALTER TABLE between its batches, so that it leaves CPU time and the disks to clients.
+"""Paces an online ALTER TABLE: it pauses for clients while it copies, and slows them down if it can't catch up.
 
 Most of a copy's work happens in the appliers and row stores of all instances, which clients' commits need too. Thread
 priorities therefore can't favour the clients.
@@ -7,10 +7,12 @@ priorities therefore can't favour the clients.
 from __future__ import annotations
 
 import asyncio
+import math
 import time
+from dataclasses import dataclass
 
 from aurora_mysql.engine.engine import Engine
-from aurora_mysql.engine.throttle import MIN_PRESSURE
+from aurora_mysql.engine.throttle import MAX_ROW_S, MIN_PRESSURE
 
 #: A copy also pauses above this pressure, so that it slows down before the throttle delays clients.
 _MAX_PRESSURE = MIN_PRESSURE / 2
@@ -19,6 +21,9 @@ _MAX_PAUSE_S = 1.0
 _POLL_S = 0.02
 #: At this rate of clients' commits, a pause is as long as the work before it.
 _BUSY_COMMITS_PER_S = 100
+_SHORT_ROUND_S = 0.2
+#: The table is also locked after this many rounds that each took more than this share of the one before.
+_MAX_SLOW_ROUNDS, _PROGRESS_RATIO = 5, 0.75
 
 
 def compute_pause_s(work_s: float, client_commits: int) -> float:
@@ -42,3 +47,25 @@ class Pacer:
             while self._engine.get_pressure() > _MAX_PRESSURE and time.monotonic() < began_s + _MAX_PAUSE_S:
                 await asyncio.sleep(_POLL_S)
         self._resumed_s = time.monotonic()
+
+
+@dataclass(slots=True)
+class Rounds:
+    """Decides when to lock the table for the last round, which takes about as long as the one before it.
+
+    If clients write too fast for the rounds to get shorter, `row_s` is the time that each of their rows must take up.
+    """
+
+    row_s: float = 0.0
+    _last_s: float = math.inf
+    _slow_count: int = 0
+
+    def record(self, round_s: float, rows: int) -> None:
+        if round_s > _PROGRESS_RATIO * self._last_s:
+            self._slow_count += 1
+            self.row_s = min(2 * round_s / max(rows, 1), MAX_ROW_S)  # this halves each later round
+        self._last_s = round_s
+
+    @property
+    def should_lock(self) -> bool:
+        return self._last_s < _SHORT_ROUND_S or self._slow_count >= _MAX_SLOW_ROUNDS

@@ -14,9 +14,10 @@ from dataclasses import dataclass, replace
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, quote
+from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, key_collations, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
 from aurora_mysql.engine.rows.changes import insertion
+from aurora_mysql.engine.rowstore.load_policy import Coverage
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -38,6 +39,7 @@ from aurora_mysql.sql.statements.ddl.rows.constraint_validation import (
     select_checks_to_validate,
 )
 from aurora_mysql.sql.statements.ddl.rows.conversion import RowConverter
+from aurora_mysql.sql.statements.ddl.rows.duplicate_lookup import prove_unique
 from aurora_mysql.sql.statements.ddl.rows.generated import validate_checks
 from aurora_mysql.sql.statements.ddl.rows.hidden_table import HiddenTable
 from aurora_mysql.sql.statements.ddl.rows.in_place import alter_in_place, build_relation
@@ -57,8 +59,6 @@ class Validation:
     """Checks the rows of a table that keeps its storage. With `is_redefined`, the table gets a new id."""
 
     stage = "altering table"
-    #: Whether one :meth:`check_added`, which scans the table, may cover several batches.
-    may_defer_checks = True
 
     def __init__(
         self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_redefined: bool = True
@@ -81,6 +81,11 @@ class Validation:
     @property
     def needs_order(self) -> bool:
         return False
+
+    @property
+    def keeps_keys(self) -> bool:
+        """Whether rows with different old keys are known to have different new keys."""
+        return True
 
     @property
     def batch_rows(self) -> int:
@@ -110,14 +115,32 @@ class Validation:
 
     async def check_added(self, converted: pa.Table) -> None:
         """Raise 1062 if a result of :meth:`add` has a duplicate."""
+        doubtful = [index for index in self._indexes if not await self._prove_unique(index, converted)]
 
-        def check(cursor: duckdb.DuckDBPyConnection) -> None:
+        def check(cursor: duckdb.DuckDBPyConnection, relation: str) -> None:
             with register(cursor, self._new, converted) as among:
-                refuse_duplicates(cursor, self._new, self._indexes, self._get_relation(), among)
+                refuse_duplicates(cursor, self._new, doubtful, relation, among)
 
-        if self._indexes:
-            await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn)
-            await run_on_column_store(self._run, check)
+        if doubtful:
+            await self._query_rows(check)
+
+    async def _prove_unique(self, index: Index, converted: pa.Table, *, are_stored: bool = True) -> bool:
+        names = self._find_stored_columns(index)
+        if names is None or any(part.length is not None for part in index.parts):
+            return False
+        values = converted.select([self._new.position[name.lower()] for name in index.columns])
+        return await prove_unique(self._run.engine, self._get_storage(), names, values, are_stored=are_stored)
+
+    def _get_storage(self) -> Table:
+        """Return the table that has the rows."""
+        return self.old
+
+    def _find_stored_columns(self, index: Index) -> list[str] | None:
+        """Return the columns of :meth:`_get_storage` in which the row store could find the index's duplicates."""
+        names = [column.name for name in index.columns if (column := find_origin(name, self.old, self._altered))]
+        is_complete = len(names) == len(index.columns)
+        is_same = is_complete and key_collations(self.old, names) == key_collations(self._new, index.columns)
+        return names if is_same else None
 
     async def _refuse_duplicates(self, indexes: Sequence[Index]) -> None:
         if indexes:
@@ -125,7 +148,7 @@ class Validation:
 
     async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
         """Call `work` with a relation that has all rows in the new columns."""
-        await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn)
+        await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn, [self._get_storage()])
         await run_on_column_store(self._run, lambda cursor: work(cursor, self._get_relation()))
 
     def _get_relation(self) -> str:
@@ -136,6 +159,13 @@ class Validation:
         columns = [[find_origin(name, self.old, self._altered) for name in index.columns] for index in self._indexes]
         existing = [[column.name for column in one if column] for one in columns if None not in one]
         return self._run.engine.row_store.prepare_indexes(self.old, existing)
+
+    async def save(self) -> None:
+        """Make the result of :meth:`start_warming` durable, if DuckDB has no index that could stand in for it."""
+        row_store = self._run.engine.row_store
+        has_built = bool(self._indexes) or self._get_storage() is not self.old
+        if has_built and row_store.get_coverage(self.old) is Coverage.SERVED:
+            await row_store.saver.save(timeout_s=0)
 
     async def finish(self, table_id: int) -> Outcome:
         """Return the commit's content, given a free id. The caller has the DDL lock, the table and its parents."""
@@ -158,6 +188,7 @@ class Validation:
     async def _refuse_orphans(self) -> None:
         run = self._run
         if run.foreign_key_checks and self._altered.new_foreign_keys:
+            await run.engine.apply_queue.wait(run.engine.visible_lsn)  # for the parents
             await self._query_rows(lambda cursor, rows: refuse_orphans(cursor, run.catalog, self._altered, rows))
 
     def _assign_id(self, table_id: int) -> Table:
@@ -177,14 +208,13 @@ class Rebuild(Validation):
     """Copies the rows. The first batch of a locked table stays in memory, because it may be the only one."""
 
     stage = "copy to tmp table"
-    #: Removing one of two rows with the same new key would remove both.
-    may_defer_checks = False
 
     def __init__(self, run: DdlRun, old: Table, altered: AlteredTable, *, is_online: bool, is_forced: bool) -> None:
         super().__init__(run, old, altered, is_online=is_online)
         self._is_forced = is_forced
         self._hidden = HiddenTable(run)
         self._only_batch = build_batch(self._new, ())
+        self._were_keys_free = False
 
     @property
     def has_work(self) -> bool:
@@ -197,6 +227,10 @@ class Rebuild(Validation):
     @property
     def needs_order(self) -> bool:
         return numbers_rows(self.old, self._altered) or (not self.is_online and HIDDEN_KEY in self._new.position)
+
+    @property
+    def keeps_keys(self) -> bool:
+        return self._new.key_index not in self._indexes
 
     async def begin(self, row_count: int = 0) -> None:
         # DuckDB can't checkpoint the copied rows if their table is newer than the scan's transaction.
@@ -214,8 +248,16 @@ class Rebuild(Validation):
                 return converted
             await self._hidden.create(self._new)
             await self._insert(self._only_batch)
+        if not self.keeps_keys and (key := self._new.key_index) is not None:
+            # The row store keeps only one of the rows that share a key, so it is asked before it gets them.
+            self._were_keys_free = await super()._prove_unique(key, converted, are_stored=False)
         await self._insert(converted)
         return converted
+
+    async def _prove_unique(self, index: Index, converted: pa.Table, *, are_stored: bool = True) -> bool:
+        if index is self._new.key_index:
+            return self._were_keys_free
+        return await super()._prove_unique(index, converted, are_stored=are_stored)
 
     async def settle(self) -> None:
         await self._hidden.wait_for_row_store()
@@ -228,8 +270,15 @@ class Rebuild(Validation):
         await self._hidden.write(deletes=keys)
 
     async def check_all(self) -> None:
-        # Earlier releases could store duplicates, so the old indexes are checked too.
-        await self._refuse_duplicates([index for index in self._new.indexes if index.declared_unique])
+        # Earlier releases could store duplicates, so old indexes are checked too. The row store refuses duplicate keys.
+        stored, key = self._run.engine.row_store.table(self.old.id), set(self.old.key_columns)
+
+        def has_distinct_key(index: Index) -> bool:
+            origins = [find_origin(part.column, self.old, self._altered) for part in index.parts if part.length is None]
+            return stored is not None and stored.is_loaded and key <= {column.name for column in origins if column}
+
+        unique = [index for index in self._new.indexes if index.declared_unique]
+        await self._refuse_duplicates([one for one in unique if one in self._indexes or not has_distinct_key(one)])
 
     async def _query_rows(self, work: Callable[[duckdb.DuckDBPyConnection, str], None]) -> None:
         def query_batch(cursor: duckdb.DuckDBPyConnection) -> None:
@@ -239,16 +288,20 @@ class Rebuild(Validation):
         if self._hidden.table is not None:
             await super()._query_rows(work)
         elif self._only_batch.num_rows:
-            await self._run.engine.apply_queue.wait(self._run.engine.visible_lsn)
             await run_on_column_store(self._run, query_batch)
 
-    def _get_relation(self) -> str:
+    def _get_storage(self) -> Table:
         assert self._hidden.table is not None
-        return f"vol.main.{self._hidden.table.physical_name}"
+        return self._hidden.table
+
+    def _find_stored_columns(self, index: Index) -> list[str] | None:
+        return list(index.columns)
+
+    def _get_relation(self) -> str:
+        return f"vol.main.{self._get_storage().physical_name}"
 
     def start_warming(self) -> Callable[[], bool]:
-        assert self._hidden.table is not None
-        return self._run.engine.row_store.prepare_successor(self.old, self._hidden.table)
+        return self._run.engine.row_store.prepare_successor(self.old, self._get_storage())
 
     async def finish(self, table_id: int) -> Outcome:
         await self._refuse_orphans()

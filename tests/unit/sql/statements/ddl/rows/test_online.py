@@ -325,6 +325,60 @@ def test_a_copy_pauses_in_proportion_to_the_load_but_at_most_half_of_the_time():
     assert [pacing.compute_pause_s(0.2, commits) for commits in (0, 1, 5000)] == [0, 0.01, 0.2]
 
 
+@pytest.mark.parametrize("row_cost_s", [1e-5, 1e-4, 4e-4])
+def test_rounds_get_short_even_if_clients_write_faster_than_a_round(row_cost_s):
+    rounds, rows = pacing.Rounds(), 100_000
+    while not rounds.should_lock:
+        rounds.record(round_s := rows * row_cost_s, rows)
+        rows = int(round_s / max(rounds.row_s, 1 / 20_000))
+    assert rows * row_cost_s < 0.2 and bool(rounds.row_s) == (row_cost_s > 1e-5)
+
+
+def test_slow_rounds_throttle_the_tables_writers_and_end(local, client, monkeypatch):
+    create(client)
+    run_round, throttle = online._run_round, local.services.engine.throttle
+    earlier_s = throttle.throttled_s
+
+    async def write_first(run, work, log):
+        if log.row_s and throttle.throttled_s == earlier_s:
+            await asyncio.to_thread(query, client, "UPDATE t SET u = 0")
+        await run_round(run, work, log)
+
+    monkeypatch.setattr(online, "_run_round", write_first)
+    for name in ("_SHORT_ROUND_S", "_PROGRESS_RATIO"):
+        monkeypatch.setattr(pacing, name, 0)
+    with PausedAlter(local, "FORCE") as alter:
+        assert alter.finish() == 0
+    assert throttle.throttled_s > earlier_s and query(client, "SELECT MAX(u) FROM t") == [(0,)]
+
+
+@pytest.mark.parametrize("clauses", ["ADD UNIQUE (u)", "ADD UNIQUE (s)", "DROP PRIMARY KEY, ADD PRIMARY KEY (u)"])
+@pytest.mark.parametrize(("values", "errno"), [("902, 'y'", 0), ("7, 'E7'", 1062), ("901, 'X'", 1062)])
+def test_the_last_round_scans_the_table_only_for_a_duplicate(local, client, monkeypatch, clauses, values, errno):
+    create(client)
+    refuse, scans = rebuild.refuse_duplicates, []
+    with PausedAlter(local, clauses) as alter:
+        monkeypatch.setattr(rebuild, "refuse_duplicates", lambda *arguments: scans.append(1) or refuse(*arguments))
+        query(client, "BEGIN")
+        query(client, "UPDATE t SET w = 0")
+        query(client, f"INSERT INTO t (id, u, s) VALUES (901, 901, 'x'), (902, {values})")
+        alter.resume()
+        wait_for_state(client, alter.connection, "Waiting for table metadata lock")
+        query(client, "COMMIT")
+        assert alter.finish() == errno
+    assert bool(scans) == bool(errno)
+
+
+def test_an_ordered_copy_sorts_on_disk(client, monkeypatch):
+    create(client, KEYLESS + ", PRIMARY KEY (s, id)")
+    query(client, "ALTER TABLE t ADD (f FLOAT, c TIME(3), m DECIMAL(9,2), b BLOB)")
+    query(client, "UPDATE t SET f = id / 7, c = SEC_TO_TIME(-id), m = -id, b = x'00ff', d = NULL WHERE id % 3")
+    rows = query(client, "SELECT * FROM t ORDER BY s")
+    monkeypatch.setattr("aurora_mysql.engine.transaction.write_input.SPOOL_BYTES", 2000)
+    query(client, "ALTER TABLE t ADD n INT AUTO_INCREMENT UNIQUE")
+    assert query(client, "SELECT * FROM t ORDER BY n") == [(*row, number) for number, row in enumerate(rows, 1)]
+
+
 def test_a_spilled_commit_moves_unique_values_during_a_copy(local, client, monkeypatch):
     create(client)
     spill_early(monkeypatch, 100)
