@@ -12,6 +12,7 @@ from aurora_mysql.engine.engine import Engine
 from aurora_mysql.storage.io.disk import LOCAL_DISK, Disk
 from aurora_mysql.storage.quorum.layout import CopyLayout, VolumeOptions, VolumeState
 from aurora_mysql.storage.volume.volume import Volume
+from replicas.prepared_indexes import set_prepared_indexes
 from replicas.receiver import Receiver
 
 log = logging.getLogger(__name__)
@@ -96,6 +97,7 @@ async def promote(
         finally:
             if waiting is not None:
                 await waiting
+        set_prepared_indexes(engine.row_store, [])  # their statement has ended with the previous writer
         listener.connect(engine.become_writer(volume))
     except BaseException:
         # After a failure or cancellation, close the volume, or it would hold its copies and threads forever.

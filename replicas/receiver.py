@@ -21,6 +21,7 @@ from aurora_mysql.redo.frames import (
     HEARTBEAT,
     HELLO,
     MAX_LAG_MS,
+    PREPARED_INDEXES,
     PRESSURE,
     PROGRESS,
     PROTOCOL_VERSION,
@@ -36,6 +37,7 @@ from aurora_mysql.redo.frames import (
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from replicas.lag import LagMeter
+from replicas.prepared_indexes import set_prepared_indexes
 from replicas.writer_sync import WriterSync
 
 log = logging.getLogger(__name__)
@@ -292,6 +294,8 @@ class Receiver:
                 elif kind == STORED_TABLES:
                     self.knows_stored_tables = True
                     engine.row_store.warming.follow(body)
+                elif kind == PREPARED_INDEXES:
+                    set_prepared_indexes(engine.row_store, body)
                 elif kind == PROGRESS:
                     self.progress = body
                 return None

@@ -12,6 +12,7 @@ from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import StorageError
+from replicas.prepared_indexes import set_prepared_indexes
 from replicas.receiver import Receiver
 from replicas.store_transfer import Peer, copy_store, describe_failure
 
@@ -73,14 +74,8 @@ class WarmUp:
                 async with asyncio.timeout(_FILL_POLL_S):
                     await self._is_current.wait()
         await self._copy_from_peers(attempts)
-        self._drop_prepared_indexes()
-
-    def _drop_prepared_indexes(self) -> None:
-        """Drop the indexes that the saved file has for an ALTER TABLE that never committed."""
-        row_store = self._engine.row_store
-        for table_id, _ in row_store.list_loaded():
-            if (stored := row_store.table(table_id)) and stored.copy and stored.copy.last_layout.more_indexes:
-                row_store.prepare_indexes(stored.keys.table, [])
+        # The saved file may have indexes for an ALTER TABLE that never committed.
+        set_prepared_indexes(self._engine.row_store, [])
 
     async def _copy_from_peers(self, attempts: dict[str, int]) -> None:
         while await self._needs_copy() and (peer := self._choose_peer(attempts)) is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import struct
+from collections.abc import Sequence
 from typing import Any
 
 import msgpack
@@ -15,6 +16,9 @@ HELLO, WELCOME, GONE, REDO, HEARTBEAT, ACK, PROGRESS, SYNC, SYNCED, TABLES_LOCKE
 STORED_TABLES = 12
 #: A reader's backlog (see engine/throttle.py). Older writers ignore this frame.
 PRESSURE = 13
+#: The columns of the indexes that a running ALTER TABLE will add, by table id. Older readers ignore this frame.
+PREPARED_INDEXES = 14
+PreparedIndexes = Sequence[tuple[int, Sequence[Sequence[str]]]]
 PROTOCOL_VERSION = 1
 #: The routing endpoint bypasses a reader that lags by more than this, even for a session that accepts old data.
 MAX_LAG_MS = 1000

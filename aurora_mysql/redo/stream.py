@@ -26,6 +26,7 @@ from aurora_mysql.redo.frames import (
     HEARTBEAT,
     HELLO,
     MAX_REQUEST_BYTES,
+    PREPARED_INDEXES,
     PRESSURE,
     PROGRESS,
     PROTOCOL_VERSION,
@@ -36,6 +37,7 @@ from aurora_mysql.redo.frames import (
     SYNCED,
     TABLES_LOCKED,
     WELCOME,
+    PreparedIndexes,
     encode_frame,
     read_frame,
 )
@@ -138,6 +140,8 @@ class RedoStreamServer:
         #: Returns the body of STORED_TABLES.
         self.list_stored_tables: Callable[[], Sequence[tuple[int, int]]] = list
         self._stored_ids: list[int] = []
+        self.list_prepared_indexes: Callable[[], PreparedIndexes] = list
+        self._prepared_indexes: PreparedIndexes = []
 
     async def start(self, host: str = "127.0.0.1", port: int = 0) -> int:
         """Listen and return the port; 0 picks a free one."""
@@ -267,6 +271,9 @@ class RedoStreamServer:
         if ids != self._stored_ids:
             self._stored_ids = ids
             self._send(encode_frame(STORED_TABLES, tables))
+        if (prepared := self.list_prepared_indexes()) != self._prepared_indexes:
+            self._prepared_indexes = prepared
+            self._send(encode_frame(PREPARED_INDEXES, prepared))
 
     async def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         task = asyncio.current_task()
@@ -347,6 +354,7 @@ class RedoStreamServer:
             return None
         self._send_stored_tables()
         stored = encode_frame(STORED_TABLES, self.list_stored_tables())
+        stored += encode_frame(PREPARED_INDEXES, self._prepared_indexes)
         writer.writelines([encode_frame(WELCOME, [self.vdl, self.epoch]), *missed, stored])
         earlier = self.followers.get(follower.id)
         if earlier is not None:

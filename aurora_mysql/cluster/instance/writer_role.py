@@ -43,6 +43,7 @@ from aurora_mysql.storage.quorum.volume_size import VolumeLimits
 from aurora_mysql.storage.volume.lease import WriterLease
 from aurora_mysql.storage.volume.volume import Volume
 from replicas import topology
+from replicas.prepared_indexes import list_prepared_indexes
 from replicas.promotion import promote
 from replicas.receiver import Receiver
 
@@ -90,6 +91,7 @@ class WriterTerm:
         self.stream.get_own_view = lambda: {instance.spec.id: instance.engine.oldest_view_lsn}
         instance.engine.get_reader_pressure = self.stream.get_pressure
         self.stream.list_stored_tables = instance.engine.row_store.list_loaded
+        self.stream.list_prepared_indexes = lambda: list_prepared_indexes(instance.engine.row_store)
         self._origin_copier = OriginCopier(instance.checkpoints)
         config, location = instance.config, instance.checkpoints.location
         uploader = RecoveryUploader(instance.directory, instance.root)
