@@ -36,6 +36,10 @@ _MAX_INTERVALS = 4
 _CHECKPOINT_MEMORY_DIVISOR = 8
 #: A checkpoint is also due after this many commits, which a restart would need seconds to replay.
 _CHECKPOINT_COMMITS = 50_000
+#: A tenth of that replay is enough after a pause of this length, and of this many times the last checkpoint's.
+_CHEAP_PAUSE_S, _CHEAP_PAUSE_FACTOR = 30.0, 30
+#: Replaying this many rows takes as long as one more commit.
+_ROWS_PER_COMMIT = 20
 #: An overdue checkpoint that is blocked is retried this many times per checkpoint period.
 _RETRIES_PER_PERIOD = 60
 _BLOCKED_RETRY_S = 15.0
@@ -118,6 +122,7 @@ class ApplyQueue:
         self._overdue_timer: asyncio.TimerHandle | None = None
         self._is_overdue = False
         self._commits_since_checkpoint, self._retry_at_s = 0, 0.0
+        self._cheap_at_s = time.monotonic() + _CHEAP_PAUSE_S
         #: Held while the file must not be checkpointed (it is about to be frozen).
         self.file_lock = asyncio.Lock()
         #: Held by the task that is changing DuckDB or its file.
@@ -321,10 +326,12 @@ class ApplyQueue:
         """
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
         async with self.file_lock, self._apply_lock:
+            began_s = time.monotonic()
             await self._merge_all()
             await run(self._applier.prepare_checkpoint)
             await self._wait_for_short_reads()
             lsn = await run(self._applier.checkpoint)
+            self._cheap_at_s = began_s + max(_CHEAP_PAUSE_S, _CHEAP_PAUSE_FACTOR * (time.monotonic() - began_s))
             if self._overdue_timer is not None:
                 self._overdue_timer.cancel()
                 self._overdue_timer = None
@@ -417,8 +424,10 @@ class ApplyQueue:
         after about as many applied rows as the tables hold, within bounds. One is also due if it would free much memory
         (each new table takes up to a megabyte), and some time after any change, to trim free blocks from the file.
         """
+        replayed = self._commits_since_checkpoint + self._applier.rows_since_checkpoint // _ROWS_PER_COMMIT
         if (
             self._is_overdue
+            or (10 * replayed >= _CHECKPOINT_COMMITS and time.monotonic() >= self._cheap_at_s)
             or self._commits_since_checkpoint >= _CHECKPOINT_COMMITS
             or self._applier.reclaimable_bytes > self._options.memory_limit_bytes // _CHECKPOINT_MEMORY_DIVISOR
         ):

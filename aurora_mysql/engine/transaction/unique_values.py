@@ -66,12 +66,15 @@ async def find_unique(
 
 
 async def check_counters(tx: Transaction, table: Table) -> None:
-    """Move the counters of `table` above its committed rows. This reads DuckDB once for each table and writer."""
+    """Move the counters of `table` above its committed rows. This runs once for each table and writer."""
     numbering = tx.engine.auto_increment
     names = numbering.unchecked_columns(table)
     highest: dict[str, float] = {}
-    if names:
+    for name in names:
         await tx.use_table(table)
+        if (found := await _find_highest_stored(tx, table, name)) is not None:
+            highest[name] = found
+    if names := [name for name in names if name not in highest]:
         stored = await wait_for_bulk_changes(tx, table)
         # The unapplied rows are read first, so that a row that the applier reaches meanwhile is in one of the sets.
         unapplied = [row for row in stored.unapplied.index_rows().values() if row is not None]
@@ -87,6 +90,19 @@ async def check_counters(tx: Transaction, table: Table) -> None:
             values = (value or 0, *(row[position] or 0 for row in unapplied))
             highest[name] = max(one for one in values if limit is None or one <= limit)
     numbering.raise_above_stored(table, highest)
+
+
+async def _find_highest_stored(tx: Transaction, table: Table, name: str) -> float | None:
+    """Return a counted column's highest value from the end of its index, or None if DuckDB must scan for it."""
+    stored, position = get_stored(tx, table), table.position[name.lower()]
+    if not stored.policy.is_permanent or not await tx.engine.row_store.load(stored, tx.ctx):
+        return None
+    if (index := stored.layout.by_values.get((position,))) is None:
+        return None
+    limit = tx.engine.auto_increment.find_highest_relevant(table, name)
+    ranges = [((), () if limit is None else (limit,))]
+    rows = await read_cached(tx.engine.executor, lambda: stored.scan(index.number, ranges, NEWEST, 1, backwards=True))
+    return None if rows is None else max([row[position] or 0 for row in rows], default=0)
 
 
 async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool = False) -> bool:

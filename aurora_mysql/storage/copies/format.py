@@ -103,7 +103,7 @@ class SegmentHeader:
         return cls(epoch, start, previous, seed, version == PREALLOCATED_VERSION)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # freezing it would slow down a scan, which every failover waits for
 class BatchHeader:
     """Describes one fdatasync: `count` records of `epoch` from `first_lsn` on, and the VDL at that time."""
 
@@ -165,6 +165,17 @@ def decode_body(header: BatchHeader, body: bytes) -> Iterator[Record]:
         yield Record(lsn, header.epoch, bool(flags & CPL_FLAG), body[offset : offset + size])
         offset += size
         lsn += 1
+
+
+def find_last_cpl(header: BatchHeader, body: bytes, last_lsn: int) -> int:
+    """Return a verified batch's last completion point up to `last_lsn`, or 0. This is much faster than decoding it."""
+    offset = cpl = 0
+    for lsn in range(header.first_lsn, last_lsn + 1):
+        size, flags = _RECORD.unpack_from(body, offset)
+        offset += _RECORD.size + size
+        if flags & CPL_FLAG:
+            cpl = lsn
+    return cpl
 
 
 def encode_history(history: EpochHistory) -> bytes:

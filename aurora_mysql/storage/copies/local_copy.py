@@ -17,6 +17,7 @@ from aurora_mysql.storage.copies.format import (
     decode_start,
     encode_identity,
     encode_start,
+    find_last_cpl,
 )
 from aurora_mysql.storage.copies.journal_format import JournalName
 from aurora_mysql.storage.copies.journal_replay import replay_journals
@@ -151,12 +152,11 @@ class LocalCopy(CopyDirectory):
                 used = offset + BATCH_HEADER_BYTES + header.body_bytes
                 if header.first_lsn != scl + 1:
                     break
-                end = history.end_lsn(header.epoch)
-                for record in decode_body(header, body):
-                    if end is not None and record.lsn >= end:
-                        return scl, last_cpl, False, ahead
-                    scl = record.lsn
-                    last_cpl = scl if record.cpl else last_cpl
+                end, last_lsn = history.end_lsn(header.epoch), header.last_lsn
+                scl = last_lsn if end is None else max(min(last_lsn, end - 1), scl)
+                last_cpl = find_last_cpl(header, body, scl) or last_cpl
+                if scl < last_lsn:
+                    break
             else:
                 return scl, last_cpl, segment.is_damaged_after(used), ahead
             return scl, last_cpl, False, ahead

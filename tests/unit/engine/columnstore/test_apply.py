@@ -451,14 +451,18 @@ def test_small_tables_are_checkpointed_after_fewer_rows(tmp_path: Path) -> None:
     with_queue(tmp_path, work, checkpoint_rows=50)
 
 
-def test_many_small_commits_make_a_checkpoint_due(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(("commits", "pause_s"), [(2, 3600), (20, 0)])
+def test_many_small_commits_make_a_checkpoint_due(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, commits, pause_s
+) -> None:
     async def work(q: Queue) -> None:
         q.queue.add(create_commit(1, ITEMS))
         q.queue.add(upsert_commit(2, (1, "c1", 1)))
         await q.queue.wait(2)
         await until(lambda: q.queue.checkpointed_lsn == 2)
 
-    monkeypatch.setattr("aurora_mysql.engine.columnstore.apply_queue._CHECKPOINT_COMMITS", 2)
+    monkeypatch.setattr("aurora_mysql.engine.columnstore.apply_queue._CHECKPOINT_COMMITS", commits)
+    monkeypatch.setattr("aurora_mysql.engine.columnstore.apply_queue._CHEAP_PAUSE_S", pause_s)
     with_queue(tmp_path, work)
 
 
