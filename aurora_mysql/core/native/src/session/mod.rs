@@ -4,6 +4,7 @@
 
 pub mod command;
 pub mod commits;
+mod completion;
 pub mod connection;
 pub mod freshness;
 pub mod link;
@@ -14,6 +15,7 @@ pub mod runner;
 pub mod statement;
 pub mod statistics;
 pub mod template;
+mod transaction_control;
 mod waits;
 mod worker;
 

@@ -12,11 +12,9 @@ use super::postgresql;
 use super::prepared::PreparedStatements;
 use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
-    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_autocommit_change, append_eof, append_ok, read_parameters,
-    split_parameters,
+    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters, split_parameters,
 };
 use super::statement::{Action, Setting, Statement, StatementCache};
-use super::statistics::{Measurement, Record, Source};
 use super::waits::run_or_wait;
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
@@ -25,7 +23,7 @@ use crate::locks::{Owner, Waker};
 use crate::panics::contain;
 use crate::quarantine::{Entered, Identity};
 use crate::transaction::context::Context;
-use crate::transaction::{Handle, Isolation, Options, Transaction};
+use crate::transaction::{Handle, Isolation, Options};
 use crate::value::Value;
 
 /// The session's settings. The core changes only those of a `Setting`.
@@ -91,7 +89,7 @@ pub enum WaitError {
 type Found<'a> = (Arc<Statement>, Vec<Value<'a>>);
 
 pub struct Runner {
-    id: SessionId,
+    pub(super) id: SessionId,
     pub settings: Settings,
     pub prepared: PreparedStatements,
     /// Set if the session uses PostgreSQL's protocol.
@@ -280,39 +278,6 @@ impl Runner {
         }
     }
 
-    /// Runs BEGIN, COMMIT or ROLLBACK, but leaves a transaction with rows to commit open.
-    pub(super) fn control_transaction(&mut self, core: &Core, action: &Action) -> Attempt<()> {
-        if let Some(transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) {
-            match (action, transaction.writes.is_empty()) {
-                (Action::Commit, false) => return Ok(()),
-                (Action::Begin(_), false) => return Err(Declined::TransactionControl),
-                // Python logs the counters, so that the next writer doesn't generate the same ids.
-                (Action::Rollback, _) if transaction.uses_counters => return Err(Declined::TransactionControl),
-                _ => require(transaction.is_small(&core.shared), Declined::LargeTransaction)?,
-            }
-        }
-        self.end_transaction(core);
-        if let Action::Begin(is_read_only) = *action {
-            self.transaction = Some(self.begin(core, false, is_read_only));
-        }
-        Ok(())
-    }
-
-    /// Sets or releases a savepoint of the open transaction.
-    fn change_savepoints(&self, core: &Core, action: &Action, values: &[Value]) -> Attempt<()> {
-        let (Some(handle), [Value::Text(name)]) = (&self.transaction, values) else {
-            return Err(Declined::TransactionControl);
-        };
-        let (mut transaction, name) = (handle.lock().unwrap(), String::from_utf8_lossy(name).to_ascii_lowercase());
-        if let Action::Savepoint = action {
-            transaction.add_savepoint(&core.shared, name);
-        } else {
-            let position = transaction.savepoints.iter().rposition(|savepoint| savepoint.name == name);
-            transaction.savepoints.truncate(position.ok_or(Declined::TransactionControl)?);
-        }
-        Ok(())
-    }
-
     fn run_without_statement(&mut self, command: &[u8], out: &mut Vec<u8>) -> Option<()> {
         match command {
             [COM_PING] => append_ok(out, self.status(), 0, &Written::default()),
@@ -324,49 +289,6 @@ impl Runner {
             _ => return None,
         }
         Some(())
-    }
-
-    /// Runs a SET statement, unless it must commit.
-    fn set(
-        &mut self,
-        core: &Core,
-        statement: &Arc<Statement>,
-        setting: Setting,
-        values: &[Value],
-        command: &[u8],
-        out: &mut Vec<u8>,
-    ) -> Attempt<()> {
-        let (start, old_status) = (out.len(), self.settings.status);
-        match (setting, values) {
-            (Setting::Autocommit(Some(false)), _) | (Setting::Autocommit(None), [Value::Int(0)]) => {
-                self.settings.status &= !STATUS_AUTOCOMMIT;
-            }
-            (Setting::Autocommit(Some(true)), _) | (Setting::Autocommit(None), [Value::Int(1)]) => {
-                if old_status & STATUS_AUTOCOMMIT == 0 {
-                    self.control_transaction(core, &Action::Commit)?;
-                    require(self.transaction.is_none(), Declined::TransactionControl)?;
-                }
-                self.settings.status |= STATUS_AUTOCOMMIT;
-            }
-            (Setting::Autocommit(None), _) => return Err(Declined::Value),
-            _ if self.settings.tracks_transactions => return Err(Declined::SessionState),
-            (Setting::Isolation(level), _) => self.settings.isolation = level,
-            (Setting::ReadOnly(is_read_only), _) => self.settings.is_read_only = is_read_only,
-        }
-        let Settings { status, isolation, is_read_only, tracks_autocommit, .. } = self.settings;
-        self.effects.settings = Some((status & STATUS_AUTOCOMMIT != 0, isolation.label(), is_read_only));
-        self.finish(core, statement, command, Outcome::Written(Written::default()), out);
-        if tracks_autocommit && status != old_status {
-            out.truncate(start);
-            append_autocommit_change(out, self.status());
-        }
-        Ok(())
-    }
-
-    pub(super) fn begin(&self, core: &Core, is_autocommit: bool, is_read_only: bool) -> Handle {
-        let (isolation, is_read_only) = (self.settings.isolation, self.settings.is_read_only || is_read_only);
-        let owner = Owner { session: self.id, id: core.shared.allocate_owner_id() };
-        Transaction::create(owner, Options { isolation, is_read_only, is_autocommit }, self.started)
     }
 
     /// Returns the statement that serves the literals of a text, and those literals.
@@ -439,71 +361,9 @@ impl Runner {
         result
     }
 
-    fn status(&self) -> u16 {
+    pub(super) fn status(&self) -> u16 {
         let open = self.transaction.as_ref().map(|handle| handle.lock().unwrap().options);
         self.settings.status | open.map_or(0, describe_status)
-    }
-
-    fn end_transaction(&mut self, core: &Core) {
-        if let Some(handle) = self.transaction.take() {
-            let mut transaction = handle.lock().unwrap();
-            if transaction.is_registered() {
-                transaction.end(&core.shared, usize::MAX);
-            }
-        }
-    }
-
-    /// Completes the response of a successful statement, and records the statement.
-    fn finish(&mut self, core: &Core, statement: &Arc<Statement>, command: &[u8], outcome: Outcome, out: &mut Vec<u8>) {
-        let measurement = match outcome {
-            Outcome::Rows { sent, found } => {
-                (self.effects.row_count, self.effects.found_rows) = (-1, Some(found));
-                self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
-                self.measure(sent, 0)
-            }
-            Outcome::Written(written) => self.acknowledge(statement, &written, out),
-        };
-        self.effects.statements += 1;
-        let describe = || self.describe(statement, command, measurement);
-        if measurement.latency_s <= self.settings.record_above_s {
-            core.statistics.add_to_totals(statement, measurement, describe);
-        } else if core.statistics.add_record(describe()) {
-            core.mailbox.event.signal();
-        }
-    }
-
-    /// Appends the OK packet of a statement without rows, and applies the statement's effects on the session.
-    pub fn acknowledge(&mut self, statement: &Statement, written: &Written, out: &mut Vec<u8>) -> Measurement {
-        if let Some(counts) = self.postgresql.as_mut().map(|session| session.complete(out)) {
-            return self.measure(counts.sent, counts.written);
-        }
-        append_ok(out, self.status(), statement.warning_count, written);
-        self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
-        self.effects.row_count = written.affected_rows as i64;
-        self.effects.last_insert_id = written.last_insert_id.or(self.effects.last_insert_id);
-        self.measure(0, written.affected_rows)
-    }
-
-    pub fn measure(&self, rows_sent: u64, rows_affected: u64) -> Measurement {
-        let latency_s = self.started.elapsed().as_secs_f64();
-        Measurement { started: self.started, latency_s, lock_wait_s: self.lock_wait_s, rows_sent, rows_affected }
-    }
-
-    pub fn describe(&self, statement: &Statement, command: &[u8], measurement: Measurement) -> Record {
-        let read = |body| {
-            let (id, body) = <[u8]>::split_first_chunk(body)?;
-            read_parameters(body, &self.prepared.get(u32::from_le_bytes(*id))?.types)
-        };
-        let source = match command.strip_prefix(&[COM_STMT_EXECUTE]).and_then(read) {
-            _ if self.postgresql.is_some() => postgresql::describe_request(command),
-            Some(values) => {
-                let mut row = Vec::new();
-                values.iter().for_each(|value| value.write(&mut row));
-                Source::Parameters(row)
-            }
-            None => Source::Text(command[1..].to_vec()),
-        };
-        Record { client: self.settings.client.clone(), statement: statement.tag.clone(), source, measurement }
     }
 }
 
