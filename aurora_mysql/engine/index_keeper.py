@@ -11,7 +11,9 @@ from aurora_mysql.catalog.duckdb_schema import list_lookup_keys
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.load_policy import Coverage
+from aurora_mysql.engine.time_slice import wait_unless_killed
 from aurora_mysql.errors import StorageError
 
 REVIEW_INTERVAL_S = 1.0
@@ -69,14 +71,20 @@ class IndexKeeper:
                 if indexes.is_large(name) or name in indexes.unindexed:
                     self._settled_at_s[name] = now_s + SETTLE_S
 
-    async def prepare_lookup(self, table: Table, column: str) -> None:
-        """Wait for a temporary index of a physical column, if lookups have been slow without one."""
+    async def prepare_lookup(self, ctx: Interruptible, table: Table, column: str) -> None:
+        """Wait for a temporary index of a physical column, if lookups have been slow without one. Raises 1317."""
         limit = _SLOW_SCANS_IF_SERVED if self._get_coverage(table) is Coverage.SERVED else _SLOW_SCANS
         if (
             table.storage_name in self._indexes.unindexed
             and self._applier.sorted_keys.slow_scans[table.id, column] >= limit
         ):
-            await self._queue.run(self._applier.sort_keys, table, column)
+            # The build goes on without this waiter, because other lookups need the index too.
+            waiter = asyncio.create_task(self._queue.run(self._applier.sort_keys, table, column))
+            try:
+                await wait_unless_killed(ctx, waiter)
+                waiter.result()
+            finally:
+                waiter.cancel()
 
     def _should_create(self, table: Table, tables: list[Table], now_s: float) -> bool:
         indexes, name = self._indexes, table.storage_name

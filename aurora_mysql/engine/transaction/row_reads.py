@@ -169,7 +169,7 @@ async def prepare_fetch(
     tx: Transaction, table: Table, column: str, values: Sequence[object], snapshot: Snapshot | None
 ) -> Fetch:
     """Return a function that fetches the rows with `values` in the physical column of a unique key."""
-    await tx.engine.index_keeper.prepare_lookup(table, column)
+    await tx.engine.index_keeper.prepare_lookup(tx.ctx, table, column)
     return lambda cursor: tx.engine.sorted_keys.fetch(cursor, table, column, values, snapshot)
 
 

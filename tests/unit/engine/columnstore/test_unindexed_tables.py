@@ -2,9 +2,11 @@
 
 import asyncio
 import random
+import threading
 import time
 from dataclasses import replace
 
+import pymysql
 import pytest
 
 from aurora_mysql.engine import index_keeper
@@ -153,6 +155,28 @@ def test_read_views_loads_and_schema_changes_see_deltas(server):
                 assert query(view, in_duckdb("SELECT SUM(v), SUM(w), COUNT(name) FROM t")) == [(seen, 2 * ROWS, ROWS)]
         query(session, "ALTER TABLE t DROP INDEX code, MODIFY v DOUBLE")
         assert query(session, "SELECT SUM(v), COUNT(*) FROM t") == [(total, ROWS)]
+
+
+@pytest.mark.parametrize("errno", [1317, 3024])
+def test_the_wait_for_a_temporary_index_can_be_ended(server, monkeypatch, errno):
+    engine, may_build = server.services.engine, threading.Event()
+
+    def build_slowly(*_):
+        if errno == 1317:
+            query(other, f"KILL QUERY {session.thread_id()}")
+        ended_waits.append(may_build.wait(20))
+
+    server.call(lambda: exclude_from_row_store(get_stored(server)))
+    monkeypatch.setattr(index_keeper, "_SLOW_SCANS", 0)
+    monkeypatch.setattr(engine.sorted_keys, "build", build_slowly)
+    ended_waits = []
+    with server.connect() as session, server.connect() as other:
+        query(session, f"SET max_execution_time = {200 if errno == 3024 else 0}")
+        with pytest.raises(pymysql.MySQLError) as raised:
+            query(session, "SELECT v FROM t WHERE id = 7")
+        assert (raised.value.args[0], ended_waits) == (errno, [])
+        may_build.set()
+        run(server, engine.apply_queue.run(lambda: None))
 
 
 async def fill(world, table=ITEMS):
