@@ -2,6 +2,8 @@
 //!
 //! The row store's file has encoded rows, so a change to the encoding needs a new `store::cipher::FORMAT_VERSION`.
 
+use bumpalo::Bump;
+
 /// The store keeps only the keys of a larger row, and DuckDB serves the row.
 pub const MAX_ROW_BYTES: usize = 1 << 20;
 pub const DAY_US: i64 = 86_400_000_000;
@@ -14,7 +16,9 @@ pub const EPOCH_JULIAN_DAY: i64 = 2_440_588;
 /// `date(1970, 1, 1).toordinal()`
 pub const EPOCH_ORDINAL: i64 = 719_163;
 
+/// With a tag of one byte, the compiler would move the rest in overlapping, unaligned pieces, which stall the CPU.
 #[derive(Clone, Copy, Debug, PartialEq)]
+#[repr(u64)]
 pub enum Value<'a> {
     Null,
     Int(i128),
@@ -70,6 +74,7 @@ impl Value<'_> {
     }
 
     /// Returns true if storing one value in place of the other changes nothing. Unlike `==`, this tells 0 from -0.
+    #[inline]
     pub fn is_identical(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Float(one), Self::Float(other)) => one.to_bits() == other.to_bits(),
@@ -109,6 +114,17 @@ impl Value<'_> {
 }
 
 fn write_long_header(tag: u8, mut zigzag: u128, row: &mut Vec<u8>) {
+    if zigzag < 1 << 56 {
+        // This spreads the groups of seven bits over the bytes of a word, without a branch for each.
+        let mut word = zigzag as u64;
+        word = (word & 0x0fff_ffff) | (word & 0x00ff_ffff_f000_0000) << 4;
+        word = (word & 0x0000_3fff_0000_3fff) | (word & 0x0fff_c000_0fff_c000) << 2;
+        word = (word & 0x007f_007f_007f_007f) | (word & 0x3f80_3f80_3f80_3f80) << 1;
+        let unused_bytes = word.leading_zeros() as usize / 8;
+        row.push(tag);
+        row.extend_from_slice(&(word | 0x0080_8080_8080_8080 >> (8 * unused_bytes)).to_le_bytes());
+        return row.truncate(row.len() - unused_bytes);
+    }
     row.push(tag);
     while zigzag >= 0x80 {
         row.push(zigzag as u8 | 0x80);
@@ -127,6 +143,15 @@ pub fn encode_values(values: &[Value]) -> Vec<u8> {
 pub struct Values<'a>(pub &'a [u8]);
 
 impl<'a> Values<'a> {
+    /// Decodes the remaining values, of which there are about `expected`.
+    pub fn collect_in(self, arena: &'a Bump, expected: usize) -> &'a mut [Value<'a>] {
+        let mut values = bumpalo::collections::Vec::with_capacity_in(expected, arena);
+        for value in self {
+            values.push(value);
+        }
+        values.into_bump_slice_mut()
+    }
+
     #[inline(always)]
     fn take(&mut self, length: usize) -> &'a [u8] {
         let (data, rest) = self.0.split_at(length);
@@ -212,6 +237,7 @@ mod tests {
         let mut values = vec![Value::Null, Value::Float(-0.5), Value::Text(b""), Value::Bytes(&long)];
         values.extend([Value::Decimal(b"-1.50"), Value::Date(-720_162), Value::DateTime(i64::MAX), Value::Time(-1)]);
         values.extend([0, -1, 63, 64, i128::MIN, i128::MAX].map(Value::Int));
+        values.extend((0..100).flat_map(|bits| [(1 << bits) - 1, 1 << bits, -1 << bits]).map(Value::Int));
         let mut row = Vec::new();
         values.iter().for_each(|value| value.write(&mut row));
         assert_eq!(Values(&row).collect::<Vec<_>>(), values);

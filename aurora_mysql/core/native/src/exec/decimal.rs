@@ -51,6 +51,12 @@ impl Decimal {
         if whole.is_empty() || whole.len() + fraction.len() > MAX_DIGITS as usize {
             return None;
         }
+        if whole.len() + fraction.len() < 19 {
+            // Checked arithmetic of 128 bits is several times slower.
+            let append = |units: u64, digit: &u8| digit.is_ascii_digit().then(|| units * 10 + u64::from(digit - b'0'));
+            let units = fraction.iter().try_fold(whole.iter().try_fold(0, append)?, append)?;
+            return Some(Self { units: sign * i128::from(units), scale: fraction.len() as u32 });
+        }
         let append = |units: i128, digit: &u8| digit.is_ascii_digit().then(|| units * 10 + i128::from(digit - b'0'));
         Some(Self { units: sign * whole.iter().chain(fraction).try_fold(0, append)?, scale: fraction.len() as u32 })
     }

@@ -65,6 +65,9 @@ impl TextRows {
             for field in fields {
                 let value = match cells.next()? {
                     (CellKind::Null, _) => field.accepts_null.then_some(Value::Null)?,
+                    (CellKind::Integer, data @ [b'0'..=b'9', ..]) if data.len() < 19 => {
+                        Value::Int(data.iter().fold(0, |number, digit| 10 * number + u64::from(digit - b'0')).into())
+                    }
                     (CellKind::Integer, data) => {
                         parse::<i64>(data).map_or(Value::Decimal(data), |it| Value::Int(it.into()))
                     }
