@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
 from typing import Any
 
@@ -44,6 +44,13 @@ def to_duckdb_param(value: Any) -> Any:
     if value.__class__ is ZeroDate:
         return duckdb.Value(encode_zero_date(value), "DATE" if value.clock is None else "TIMESTAMP")
     return value
+
+
+def fetch_batches(cursor: duckdb.DuckDBPyConnection) -> Iterator[Rows]:
+    """Fetch and convert the cursor's result, a few rows at a time."""
+    types = [str(d[1]) for d in cursor.description or ()]
+    while rows := cursor.fetchmany(_FETCH_BATCH_ROWS):
+        yield convert_fetched(rows, types)
 
 
 def fetch_all(cursor: duckdb.DuckDBPyConnection) -> Rows:

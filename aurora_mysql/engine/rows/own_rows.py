@@ -72,6 +72,17 @@ class OwnRows:
         """Index a slice of the rows for :meth:`find_unique`. Return True if that method now takes little time."""
         return self.native.update_index(f"unique {index_name}", self.keys.unique[index_name])
 
+    async def try_overlay(
+        self, committed: Sequence[Row], name: str, get_values: Callable[[Row], Key | None], values: Key, limit: int
+    ) -> list[Row] | None:
+        """Return the rows with `values` that the transaction sees, in key order, unless over `limit` are its own."""
+        while not self.native.update_index(name, get_values):
+            await asyncio.sleep(0)
+        if len(own := self.native.search(name, values, limit + 1)) > limit:
+            return None
+        row_key = self.keys.row_key
+        return sorted([*[row for row in committed if row_key(row) not in self], *own], key=row_key)
+
     def _search(
         self, name: str, get_values: Callable[[Row], Key | None], values: Key, limit: int | None = None
     ) -> list[Row]:

@@ -13,6 +13,7 @@ from itertools import takewhile
 from typing import Any
 
 import pyarrow as pa
+import pyarrow.compute as pc
 
 from aurora_mysql.catalog.duckdb_schema import key_collation, needs_collation_key, quote
 from aurora_mysql.catalog.model import Column, Index, Table
@@ -54,7 +55,14 @@ class StoredIndex:
 class _Derived:
     position: int
     collation: str | None
-    of_array: Callable[[Any], Any]
+    of_array: Callable[[Any], Any] | None
+    prefix_length: int | None
+
+    def compute(self, array: Any) -> Any:
+        if self.prefix_length is not None:
+            cut = pc.binary_slice if pa.types.is_binary(array.type) else pc.utf8_slice_codeunits
+            array = cut(array, 0, self.prefix_length)
+        return array if self.of_array is None else self.of_array(array)
 
 
 def list_stored_columns(table: Table, index: Index) -> Positions:
@@ -81,7 +89,8 @@ class StoreLayout:
 
     `by_values` has the index that finds the equality keys of some columns. `in_order` has each index in InnoDB's order,
     by all its columns, which end with those of the primary key. `inverted` has the number of each inverted index by
-    its name, and `inversions` how the indexes with these numbers split their rows.
+    its name, and `inversions` how the indexes with these numbers split their rows. `by_prefixes` has the number of each
+    unique index with prefix lengths by its name.
     """
 
     def __init__(self, keys: TableKeys, more_indexes: Sequence[Index] = ()) -> None:
@@ -89,7 +98,7 @@ class StoreLayout:
         self.keys, self.more_indexes = keys, more_indexes
         table = self.table = keys.table
         self.kinds = [get_kind(column) for column in table.columns]
-        self._derived: dict[int, _Derived] = {}
+        self._derived: dict[tuple[int, int | None], _Derived] = {}
         key = tuple(table.key_positions)
         self.indexes: list[Parts] = [tuple((self._add_normalized(at), None) for at in key)]
         self.by_values = {key[:count]: StoredIndex(0, True) for count in range(1, len(key) + 1)}
@@ -99,6 +108,11 @@ class StoreLayout:
         self._text_positions: list[int] = []
         self._numbers: dict[tuple[Parts, str], int] = {(self.indexes[0], ""): 0}
         self._add_ordered(key)
+        self.by_prefixes = {
+            index.name: self._add_prefixes(index)
+            for index in table.unique_indexes
+            if index is not table.key_index and any(part.length is not None for part in index.parts)
+        }
         for index in (*table.indexes, *more_indexes):
             if positions := list_stored_columns(table, index):
                 self._add_by_values(positions, self._add_ordered(positions))
@@ -147,17 +161,23 @@ class StoreLayout:
                 number = self._find_or_add(tuple((self._add_normalized(at), None) for at in hashed))
             self.by_values[searched] = StoredIndex(number, is_exact)
 
-    def _add_normalized(self, position: int) -> int:
-        """Return the position of a column's normalized value."""
+    def _add_prefixes(self, index: Index) -> int:
+        # An index of whole values may separate equal prefixes, because collations expand or ignore characters.
+        positions = [self._add_normalized(self.table.position[one.column.lower()], one.length) for one in index.parts]
+        return self._find_or_add(tuple((at, None) for at in positions))
+
+    def _add_normalized(self, position: int, length: int | None = None) -> int:
+        """Return the position of the normalized value of a column, or of its first `length` characters or bytes."""
         column = self.table.columns[position]
-        if not needs_collation_key(column):
+        has_key = needs_collation_key(column)
+        if not has_key and length is None:
             return position
-        collation = key_collation(self.table, column)
-        of_array = partial(collation_keys, collation=collation)
-        if position not in self._derived:
-            self._derived[position] = _Derived(position, collation, of_array)
-            self.kinds.append("text")
-        return len(self.table.columns) + list(self._derived).index(position)
+        if (position, length) not in self._derived:
+            collation = key_collation(self.table, column)
+            of_array = partial(collation_keys, collation=collation) if has_key else None
+            self._derived[position, length] = _Derived(position, collation, of_array, length)
+            self.kinds.append("text" if has_key else self.kinds[position])
+        return len(self.table.columns) + list(self._derived).index((position, length))
 
     @property
     def schema(self) -> tuple[list[str], int, list[tuple[int, Collation] | None], list[Parts], list[Any]]:
@@ -165,9 +185,9 @@ class StoreLayout:
         columns = self.table.columns
         derived = [
             (at, load_collation(one.collation))
-            if one.collation and one.collation == columns[at].type.collation
+            if length is None and one.collation and one.collation == columns[at].type.collation
             else None
-            for at, one in self._derived.items()
+            for (at, length), one in self._derived.items()
         ]
         splitters = [one and one.splitter for one in map(self.inversions.get, range(len(self.indexes)))]
         return self.kinds, len(columns), derived, self.indexes, splitters
@@ -179,7 +199,8 @@ class StoreLayout:
         def name_part(position: int, order: Collation | None) -> tuple[str, str]:
             if position >= width:
                 one = derived[position - width]
-                return table.stored_columns[one.position], f"equality in {one.collation}"
+                prefix = "" if one.prefix_length is None else f" of the first {one.prefix_length}"
+                return table.stored_columns[one.position], f"equality{prefix} in {one.collation}"
             key = "value" if order is None else f"order in {table.columns[position].type.collation}"
             return table.stored_columns[position], key
 
@@ -198,7 +219,8 @@ class StoreLayout:
 
     @cached_property
     def derived_values(self) -> Projection:
-        return project_normalized(self.table, list(self._derived))
+        prefixes = [length for _, length in self._derived]
+        return project_normalized(self.table, [at for at, _ in self._derived], prefixes=prefixes)
 
     @cached_property
     def normalized_keys(self) -> Projection:
@@ -222,7 +244,7 @@ class StoreLayout:
         columns = self.table.columns
         stored = [array.cast(arrow_type(column.type)) for array, column in zip(rows.columns, columns, strict=True)]
         arrays = [_format_decimals(column, array) for column, array in zip(columns, stored, strict=True)]
-        arrays += [derived.of_array(stored[derived.position]) for derived in self._derived.values()]
+        arrays += [derived.compute(stored[derived.position]) for derived in self._derived.values()]
         return rows.num_rows, [_copy_buffers(array, kind) for array, kind in zip(arrays, self.kinds, strict=True)]
 
 

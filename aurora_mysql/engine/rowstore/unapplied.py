@@ -4,12 +4,40 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterator, Mapping
+from weakref import WeakSet
 
+from aurora_mysql.core._native import Rows
 from aurora_mysql.engine.keys import Key, TableKeys
 from aurora_mysql.redo.record import Row, TableChange
 
 #: A commit's LSN, and one of its changes.
 LoggedChange = tuple[int, TableChange]
+_MAX_FOLLOWED_ROWS, _MAX_FOLLOWED_BYTES = 10_000, 16 << 20
+
+
+class ChangeFollower:
+    """Queues a table's changes for one consumer, and drops them for good if that falls too far behind."""
+
+    def __init__(self) -> None:
+        self._changes: list[TableChange] | None = []
+        self._rows = self._size_bytes = 0
+
+    def add(self, change: TableChange) -> None:
+        self._rows += len(change.upserts) + len(change.deletes)
+        self._size_bytes += change.upserts.size_bytes if isinstance(change.upserts, Rows) else 0
+        if self._changes is None or self._rows > _MAX_FOLLOWED_ROWS or self._size_bytes > _MAX_FOLLOWED_BYTES:
+            self.abandon()
+        else:
+            self._changes.append(change)
+
+    def take(self) -> list[TableChange] | None:
+        """Return the changes since the last call, or None if some were dropped."""
+        if changes := self._changes:
+            self._changes, self._rows, self._size_bytes = [], 0, 0
+        return changes
+
+    def abandon(self) -> None:
+        self._changes = None
 
 
 class UnappliedRows:
@@ -25,9 +53,17 @@ class UnappliedRows:
         self._rows: dict[Key, Row | None] = {}
         self._lsns: dict[Key, int] = {}
         self._unique: dict[tuple[str, Key], Row] = {}
+        self._followers = WeakSet[ChangeFollower]()
 
     def add(self, lsn: int, change: TableChange) -> None:
         self._new.append((lsn, change))
+        for follower in self._followers or ():
+            follower.add(change)
+
+    def follow(self) -> ChangeFollower:
+        """Return a queue that receives the changes from now on, for as long as it exists."""
+        self._followers.add(follower := ChangeFollower())
+        return follower
 
     def list_changes(self) -> list[LoggedChange]:
         return [*self._indexed, *self._new]
@@ -35,7 +71,7 @@ class UnappliedRows:
     def discard_up_to(self, applied_lsn: int) -> None:
         while self._indexed and self._indexed[0][0] <= applied_lsn:
             lsn, change = self._indexed.popleft()
-            for key, _ in self._list_images(change):
+            for key, _ in self.list_images(change):
                 if self._lsns.get(key) == lsn:
                     self._remove(key)
         while self._new and self._new[0][0] <= applied_lsn:
@@ -46,7 +82,7 @@ class UnappliedRows:
         while self._new:
             lsn, change = logged = self._new.popleft()
             self._indexed.append(logged)
-            for key, row in self._list_images(change):
+            for key, row in self.list_images(change):
                 if key in self._rows:
                     self._remove(key)
                 self._rows[key], self._lsns[key] = row, lsn
@@ -66,7 +102,7 @@ class UnappliedRows:
             if self._unique.get(entry) is row:
                 del self._unique[entry]
 
-    def _list_images(self, change: TableChange) -> Iterator[tuple[Key, Row | None]]:
+    def list_images(self, change: TableChange) -> Iterator[tuple[Key, Row | None]]:
         yield from ((self._keys.values_key(values), None) for values in change.deletes)
         yield from ((self._keys.row_key(row), row) for row in change.upserts)
 

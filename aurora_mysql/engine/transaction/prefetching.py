@@ -12,7 +12,7 @@ from typing import Any
 import duckdb
 import pyarrow as pa
 
-from aurora_mysql.catalog.duckdb_schema import duckdb_type, key_column_name, prefix_key_expression, quote
+from aurora_mysql.catalog.duckdb_schema import duckdb_type, quote
 from aurora_mysql.catalog.model import Column, Index, Table
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import arrow_array, arrow_type
@@ -21,6 +21,7 @@ from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
 from aurora_mysql.engine.transaction.locking import get_last_lsn, wait_until_applied
 from aurora_mysql.engine.transaction.row_reads import fetch_applied, get_stored
+from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 
@@ -32,7 +33,8 @@ async def should_prefetch(tx: Transaction, table: Table, index: Index) -> bool:
     """Return True if each lookup in a unique index would take a DuckDB query, and a batch can replace those."""
     await tx.use_table(table)
     is_loaded = await tx.engine.row_store.load(get_stored(tx, table), tx.ctx)
-    if is_loaded and (index is table.key_index or IndexColumns.of_unique(table, index) is not None):
+    is_stored = index is table.key_index or index.name in get_stored(tx, table).layout.by_prefixes
+    if is_loaded and (is_stored or IndexColumns.of_unique(table, index) is not None):
         return False
     return all(_is_comparable(table, part.column) for part in index.parts)
 
@@ -52,26 +54,18 @@ async def prefetch(tx: Transaction, table: Table, index: Index, values: Sequence
 def _fetch_by_index(
     tx: Transaction, table: Table, index: Index, values: Sequence[Key], cursor: duckdb.DuckDBPyConnection
 ) -> list[Row]:
-    is_irregular, arrays = tx.engine.irregular_values.has_strings(table.id), {}
-    for number, part in enumerate(index.parts):
-        column, name = _get_column(table, part.column), key_column_name(table, part.column)
-        wanted, stored = [value[number] for value in values], f"t.{quote(name)}"
-        if part.length is not None:
-            stored = prefix_key_expression(table, column, part.length, wanted, "t", is_irregular=is_irregular)
-        arrays[stored] = arrow_array(wanted, arrow_type(column.type) if name == column.name else pa.string())
-    return _fetch_matching(table, arrays, "=", cursor)
+    search, is_irregular = RowSearch.of_unique(table, index), tx.engine.irregular_values.has_strings(table.id)
+    return _fetch_matching(table, *search.build_join(dict.fromkeys(values, ()), is_irregular=is_irregular), cursor)
 
 
 async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, Sequence[Any]]) -> list[Row]:
     """Return at least the committed rows that equal one of the rows whose columns are in `wanted`."""
     await tx.use_table(table)
     await wait_until_applied(tx, table)
-    comparable = {
-        f"t.{quote(name)}": arrow_array(values, arrow_type(_get_column(table, name).type))
-        for name, values in wanted.items()
-        if _is_comparable(table, name)
-    }
-    return await with_cursor(tx, partial(_fetch_matching, table, comparable, "IS NOT DISTINCT FROM"))
+    names = {f"k{number}": name for number, name in enumerate(wanted) if _is_comparable(table, name)}
+    arrays = {key: arrow_array(wanted[name], arrow_type(_get_column(table, name).type)) for key, name in names.items()}
+    condition = " AND ".join(f"t.{quote(name)} IS NOT DISTINCT FROM k.{key}" for key, name in names.items())
+    return await with_cursor(tx, partial(_fetch_matching, table, pa.table(arrays), condition))
 
 
 def _get_column(table: Table, name: str) -> Column:
@@ -83,15 +77,12 @@ def _is_comparable(table: Table, name: str) -> bool:
     return column_type.name != "json" and duckdb_type(column_type) != _WIDE_DECIMAL
 
 
-def _fetch_matching(
-    table: Table, arrays: Mapping[str, Any], operator: str, cursor: duckdb.DuckDBPyConnection
-) -> list[Row]:
-    """Fetch the rows in which the SQL expressions that name the `arrays` have the values at one position of them."""
+def _fetch_matching(table: Table, wanted: pa.Table, condition: str, cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+    """Fetch the rows `t` that meet a condition with one of the `wanted` rows `k`, or all if there is no condition."""
     sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM vol.main.{table.physical_name} t"
-    if not arrays:
+    if not condition:
         return fetch_all(cursor.execute(sql))
-    condition = " AND ".join(f"{stored} {operator} k.k{number}" for number, stored in enumerate(arrays))
-    cursor.register("aurora_wanted_rows", pa.table({f"k{n}": array for n, array in enumerate(arrays.values())}))
+    cursor.register("aurora_wanted_rows", wanted)
     try:
         return fetch_all(cursor.execute(f"{sql} SEMI JOIN aurora_wanted_rows k ON {condition}"))
     finally:

@@ -20,8 +20,9 @@ from aurora_mysql.engine.columnstore.snapshot import (
     describe,
 )
 from aurora_mysql.engine.columnstore.statement_cache import prepare_query
-from aurora_mysql.engine.rows.duckdb_values import convert_fetched, to_duckdb_param
-from aurora_mysql.engine.rowstore.lookup import IndexColumns, NotLoadedError
+from aurora_mysql.engine.keys import make_picker
+from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches, to_duckdb_param
+from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, NotLoadedError
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.query_cursor import open_cursor
@@ -30,6 +31,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import (
     WriteInput,
     create_spool,
+    read_batches,
     unpack_if_small,
 )
 from aurora_mysql.redo.record import Row
@@ -284,6 +286,14 @@ async def query_encoded(
 async def find_by_columns(
     tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
 ) -> list[Row]:
+    """Return the result of :func:`spool_by_columns` as one list."""
+    found = await spool_by_columns(tx, table, columns, values, collations)
+    return [row async for batch in read_batches(found) for row in batch]
+
+
+async def spool_by_columns(
+    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
+) -> WriteInput:
     """Return the newest committed and own rows whose `columns` may equal `values`, for a foreign key.
 
     `collations` are the parent table's key collations. The caller compares the keys of the rows.
@@ -297,13 +307,10 @@ async def find_by_columns(
     )
     if indexed is not None and not index_may_miss:
         with suppress(NotLoadedError):
-            view = await open_table(tx, table, latest=True)
-            lookup = indexed.having(indexed.normal(values))
-            found = None if view is None else await read_cached(tx.engine.executor, lambda: view.rows(lookup))
-            if found is not None:
-                return list(found)
+            if (found := await _search_row_store(tx, table, indexed, values)) is not None:
+                return found
 
-    def find(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
+    def find(cursor: duckdb.DuckDBPyConnection) -> WriteInput:
         # The flag is read this late because overlaying the transaction's own rows can set it.
         is_flagged = tx.engine.irregular_values.has_strings(table.id)
         conditions, params = [], []
@@ -316,13 +323,30 @@ async def find_by_columns(
         names = ", ".join(quote(c.name) for c in table.columns)
         sql = f"SELECT {names} FROM {table.physical_name} WHERE {' AND '.join(conditions)}"
         cursor.execute(*prepare_query(cursor, sql, params))
-        return convert_fetched(cursor.fetchall(), describe(cursor)[1])
+        spool = create_spool(tx.engine)
+        for rows in fetch_batches(cursor):
+            spool.add_rows(Rows(rows))
+        return unpack_if_small(spool)
 
     # Only values that are compared without a collation can use an index, and for those `find` runs the same search.
     plain = [(name, value) for name, value in zip(columns, values, strict=True) if not isinstance(value, str)]
     search = f"FROM {table.physical_name} WHERE true" + "".join(f" AND {quote(name)} = ?" for name, _ in plain)
     async with open_cursor(tx, search, [value for _, value in plain], [table], latest=True) as cursor:
         return await call_duckdb(tx, cursor, find)
+
+
+async def _search_row_store(
+    tx: Transaction, table: Table, columns: IndexColumns, values: Sequence[Any]
+) -> list[Row] | None:
+    """Return the newest committed and own rows with some values, unless they are many. Raises NotLoadedError."""
+    view, wanted = await open_table(tx, table, latest=True), columns.normal(values)
+    if view is None:
+        return None
+    found = await read_cached(tx.engine.executor, lambda: columns.having(wanted).find(view.stored, view.lsn))
+    if found is None or not view.own or None in wanted:
+        return None if found is None else list(found)
+    name, pick = f"values {columns.positions}", make_picker(columns.positions)
+    return await view.own.try_overlay(found, name, lambda row: columns.normal(pick(row)), wanted, MAX_ROWS)
 
 
 def _bind_value(column: Column, number: int, value: Any) -> tuple[str, Any]:

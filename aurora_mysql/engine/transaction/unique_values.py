@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from functools import partial
 
 import duckdb
 
@@ -13,16 +12,10 @@ from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.duckdb_values import fetch_all, to_duckdb_param
-from aurora_mysql.engine.rowstore.lookup import (
-    IndexColumns,
-)
+from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.transaction.duckdb_calls import with_cursor
-from aurora_mysql.engine.transaction.locking import (
-    has_whole_table,
-    lock_table,
-)
 from aurora_mysql.engine.transaction.row_reads import (
     fetch_applied,
     get_prefetched,
@@ -32,7 +25,6 @@ from aurora_mysql.engine.transaction.row_reads import (
     wait_for_bulk_changes,
 )
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_batch import any_in_duckdb, any_in_row_store, any_unapplied
 from aurora_mysql.redo.record import Row
 
 #: The first write to a table of up to this size waits for a search for duplicated keys.
@@ -40,21 +32,16 @@ _MAX_SEARCHED_ROWS = 1_000_000
 _MAX_DUPLICATED_KEYS = 10_000
 
 
-async def find_unique(
-    tx: Transaction, table: Table, index: Index | None, value: Key, *, is_only_own: bool = False
-) -> Row | None:
-    """Return the newest committed or own row with a normalized `value` in a unique index. None is the hidden key.
-
-    With `is_only_own`, the caller knows that no committed row has the value.
-    """
+async def find_unique(tx: Transaction, table: Table, index: Index | None, value: Key) -> Row | None:
+    """Return the newest committed or own row with a normalized `value` in a unique index. None is the hidden key."""
     await tx.use_table(table)
     keys, own = tx.engine.keys_of(table), tx.own_rows(table)
     if index is None or index is table.key_index:
         is_written, row = own.find(value)
-        return row if is_written or is_only_own else await read_latest(tx, keys, value)
+        return row if is_written else await read_latest(tx, keys, value)
     while not own.try_index_unique(index.name):
         await asyncio.sleep(0)
-    if (row := own.find_unique(index.name, value)) is not None or is_only_own:
+    if (row := own.find_unique(index.name, value)) is not None:
         return row
     if table.temporary:
         candidates = list(filter(None, [tx.ctx.temporary.require_rows(table).find_unique(index.name, value)]))
@@ -136,40 +123,15 @@ async def find_duplicated_keys(tx: Transaction, table: Table, *, any_size: bool 
     return bool(stored.duplicates)
 
 
-async def try_reserve_values(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:
-    """Lock normalized values of a unique index, and return True if that needs no wait and no committed row has one.
-
-    Raises:
-        MySQLError: 1205, 1213, 1317, 1836 on a reader, 1792.
-    """
-    await lock_table(tx, table, "IX")
-    locks, prefix = tx.engine.locks, ("r", table.id) if index is table.key_index else ("u", table.id, index.name)
-    if locks.has_gaps(tx.owner, table.id):
-        return False  # a row that waits for a gap must not hold its values
-    is_locked = has_whole_table(tx, table) or locks.try_acquire_all(tx.owner, [(*prefix, one) for one in values], "X")
-    return is_locked and not await _may_be_taken(tx, table, index, values)
-
-
-async def _may_be_taken(tx: Transaction, table: Table, index: Index, values: Sequence[Key]) -> bool:
-    """Return False if no committed row has any of the locked `values` in `index`."""
-    stored = get_stored(tx, table)
-    await tx.engine.row_store.load(stored, tx.ctx)
-    is_taken = await read_cached(tx.engine.executor, lambda: any_in_row_store(stored, index, values))
-    if is_taken is not None:
-        return is_taken
-    if any_unapplied(await wait_for_bulk_changes(tx, table), index, values):
-        return True
-    is_irregular = tx.engine.irregular_values.has_strings(table.id)
-    return await any_in_duckdb(table, index, values, partial(with_cursor, tx), is_irregular=is_irregular)
-
-
 async def _find_committed(tx: Transaction, table: Table, index: Index, value: Key) -> Sequence[Row]:
     """Return the newest committed rows that may have `value` in a unique secondary index."""
     if value in (fetched := get_prefetched(tx, table, index)):
         return () if (row := fetched[value]) is None else (row,)
     stored, columns = get_stored(tx, table), IndexColumns.of_unique(table, index)
-    if columns is not None and await tx.engine.row_store.load(stored, tx.ctx):
-        found = await read_cached(tx.engine.executor, lambda: columns.having(value).find(stored, NEWEST))
+    by_values = None if columns is None else stored.layout.by_values.get(columns.positions)
+    number = stored.layout.by_prefixes.get(index.name) if by_values is None else by_values.number
+    if number is not None and await tx.engine.row_store.load(stored, tx.ctx):
+        found = await read_cached(tx.engine.executor, lambda: stored.scan(number, [(value, value)], NEWEST, MAX_ROWS))
         if found is not None:
             return found
     if (row := (await wait_for_bulk_changes(tx, table)).unapplied.find_unique(index.name, value)) is not None:

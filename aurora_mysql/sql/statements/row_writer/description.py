@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
-from functools import partial
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
-from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, key_collations, needs_collation_key, quote
+from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, needs_collation_key, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, ColumnType, ForeignKey, Index, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
 from aurora_mysql.catalog.values.multi_valued import describe_element_type, is_multi_valued
@@ -17,7 +16,9 @@ from aurora_mysql.core import _native
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.ordering import MAX_BYTES
-from aurora_mysql.engine.transaction.queries import find_by_columns, run_query
+from aurora_mysql.engine.rows.arrow_rows import arrow_type
+from aurora_mysql.engine.transaction.queries import run_query
+from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
@@ -28,12 +29,19 @@ from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.statements.row_writer.foreign_keys import list_children
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
-#: Returns the newest rows that may have some values.
-Search = Callable[[Transaction, Row], Awaitable[Sequence[Row]]]
-
 _ACTIONS = {"CASCADE": "Cascade", "SET NULL": "SetNull"}
 _BINARY_TYPES = ("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob")
 _CHARACTER_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
+
+
+@dataclass(frozen=True, slots=True)
+class Lookup:
+    """A search for a row's values at `positions`: the old row if it `finds_children`, or else the new one."""
+
+    search: RowSearch
+    positions: Sequence[int]
+    is_batchable: bool
+    finds_children: bool = False
 
 
 class TableDescription:
@@ -44,13 +52,10 @@ class TableDescription:
         self._code, self._programs = Assembler(0, ctx.settings.tzinfo), list[_native.Program]()
         self._postpones = ctx.postponed_keys is not None
         self.normalizers: list[Callable[[Row], Key]] = []
-        self.searches: list[Search | Index] = []
-        #: The foreign keys of the `searches` that look for children.
-        self.child_searches: dict[int, tuple[Table, ForeignKey]] = {}
+        self.lookups: list[Lookup] = []
         table = writer.table
         initial = [writer.get_initial_value(column, ctx.settings) for column in writer.columns]
         self.children = () if table.temporary else list_children(catalog, ctx, table)
-        self.has_delete_actions = any(key.on_delete in _ACTIONS for _, key in self.children)
         indexed = {name.lower() for index in table.indexes for name in index.columns}
         auto = None if writer.auto is None else [writer.auto_position, max_auto_increment(writer.auto)]
         definition = {
@@ -101,8 +106,9 @@ class TableDescription:
             self.normalizers.append(lambda values: normalize(cut(values)))
         return {"parts": describe_parts(self._code, table, positions, is_sorted=False), "call": call}
 
-    def _describe_lookup(self, table: Table, names: Sequence[str], search: Search | Index, *, is_native: bool) -> Data:
-        self.searches.append(search)
+    def _describe_lookup(self, lookup: Lookup, *, is_native: bool) -> Data:
+        self.lookups.append(lookup)
+        table, names = lookup.search.table, lookup.search.columns
         indexes, positions, index = describe_indexes(table), _find_positions(table, names), None
         if is_native and _has_native_keys(table, positions):
             ordered = [
@@ -114,14 +120,15 @@ class TableDescription:
                 )
             elif ordered:
                 index = describe_index(self._code, table, ordered[0], positions, is_sorted=True)
-        return {"index": index, "call": len(self.searches) - 1}
+        return {"index": index, "call": len(self.lookups) - 1}
 
     def _describe_unique(self, index: Index) -> Data:
         if index.kind == UNIQUE_MULTI_VALUED:
             return self._describe_unique_elements(index)
         table, is_primary = self._table, index is self._table.key_index
         key = self._describe_key(table, index.columns, None if is_primary else index)
-        lookup = self._describe_lookup(table, index.columns, index, is_native=key["call"] is None and not is_primary)
+        own = Lookup(RowSearch.of_unique(table, index), _find_positions(table, index.columns), is_batchable=True)
+        lookup = self._describe_lookup(own, is_native=key["call"] is None and not is_primary)
         return {"name": None if is_primary else index.name, "key": key, "lookup": lookup, "is_multi_valued": False}
 
     def _describe_unique_elements(self, index: Index) -> Data:
@@ -131,9 +138,9 @@ class TableDescription:
         positions = layout.inversions[number].positions
         index = replace(index, parts=tuple(by_name[table.columns[at].name.lower()] for at in positions))
         searched = 1 if any(part.length for part in index.parts) else len(layout.indexes[number])
-        self.searches.append(partial(_find_by_element, table, positions[0]))
+        self.lookups.append(Lookup(RowSearch.of_unique(table, index), positions, is_batchable=False))
         stored = describe_index(self._code, table, number, positions[:searched], is_sorted=True)
-        key, lookup = self._describe_key(table, index.columns, index), {"index": stored, "call": len(self.searches) - 1}
+        key, lookup = self._describe_key(table, index.columns, index), {"index": stored, "call": len(self.lookups) - 1}
         return {"name": index.name, "key": key, "lookup": lookup, "is_multi_valued": True}
 
     def _describe_parent(self, key: ForeignKey, parent: Table | None) -> Data:
@@ -145,13 +152,9 @@ class TableDescription:
         if parent is None or not all(map(parent.column, names)):
             missing = self._describe_link(key, (self._table, own), (self._table, own), is_parent=True)
             return {**missing, "other": None}
-        return {
-            **self._describe_link(key, (parent, names), (self._table, own), is_parent=True),
-            "is_primary": is_primary,
-        }
+        return self._describe_link(key, (parent, names), (self._table, own), is_parent=True, is_primary=is_primary)
 
     def _describe_child(self, child: Table, key: ForeignKey) -> Data:
-        self.child_searches[len(self.searches)] = child, key
         return self._describe_link(key, (self._table, key.ref_columns), (child, key.columns), is_parent=False)
 
     def _describe_link(
@@ -161,6 +164,7 @@ class TableDescription:
         child: tuple[Table, Sequence[str]],
         *,
         is_parent: bool,
+        is_primary: bool = False,
     ) -> Data:
         """Describe a foreign key whose other table is the parent or the child."""
         own, other = (child, parent) if is_parent else (parent, child)
@@ -170,19 +174,20 @@ class TableDescription:
         is_alike = is_alike and not any(
             has_old_keys(table) and one.collation for one in types[0] for table, _ in (parent, child)
         )
-        collations = key_collations(*parent)
-
-        def search(tx: Transaction, values: Row) -> Awaitable[list[Row]]:
-            return find_by_columns(tx, *other, values, collations)
-
+        is_batchable = all(
+            (one.collation, arrow_type(one)) == (two.collation, arrow_type(two)) and not (is_wide(one) or is_wide(two))
+            for one, two in zip(*types, strict=True)
+        )
+        search = RowSearch.of_key(parent[0]) if is_primary else RowSearch.of_link(*other, *parent)
+        lookup = Lookup(search, _find_positions(*own), is_batchable, finds_children=not is_parent)
         return {
             "name": key.name,
             "other": self._describe_identity(other[0]),
             "positions": _find_positions(*own),
             "other_positions": _find_positions(*other),
             "referenced": self._describe_key(*parent),
-            "is_primary": False,
-            "lookup": self._describe_lookup(*other, search, is_native=is_alike),
+            "is_primary": is_primary,
+            "lookup": self._describe_lookup(lookup, is_native=is_alike),
             "on_delete": _ACTIONS.get(key.on_delete, "Restrict"),
             "on_update": _ACTIONS.get(key.on_update, "Restrict"),
             "has_other_types": types[0] != types[1],
@@ -212,7 +217,7 @@ def _has_native_keys(table: Table, positions: Sequence[int]) -> bool:
     return all(not is_wide(one.type) and key_collation(table, one) == one.type.collation for one in keyed)
 
 
-async def _find_by_element(table: Table, position: int, tx: Transaction, values: Row) -> Sequence[Row]:
+async def find_by_element(tx: Transaction, table: Table, position: int, values: Row) -> Sequence[Row]:
     """Find the rows with an element in DuckDB, as all searches do until the row store has the table."""
     if (stored := tx.engine.row_store.table(table.id)) is not None:
         stored.policy.want()

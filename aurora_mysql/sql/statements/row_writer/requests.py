@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
+from functools import partial
 from typing import Any, Literal, NoReturn
 
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import UNIQUE_MULTI_VALUED, Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
@@ -14,7 +15,9 @@ from aurora_mysql.engine.rowstore.page_waits import fetch_pages
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import escalate_locks, require_in_row_store, spill_rows
 from aurora_mysql.engine.transaction.locking import check_writer, wait_for_lock
+from aurora_mysql.engine.transaction.queries import find_by_columns, spool_by_columns
 from aurora_mysql.engine.transaction.read_view import sees_newest
+from aurora_mysql.engine.transaction.row_search import RowSearch
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.unique_values import find_duplicated_keys, find_unique
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
@@ -28,8 +31,8 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
-from aurora_mysql.sql.statements.row_writer.childless_parents import ChildlessParents, find_childless
-from aurora_mysql.sql.statements.row_writer.description import describe_table
+from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS, BatchedLookups, Images, Level
+from aurora_mysql.sql.statements.row_writer.description import Lookup, describe_table, find_by_element
 from aurora_mysql.sql.statements.row_writer.large_json import is_large_json, parse_json_in_thread
 from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
@@ -84,10 +87,13 @@ class RowWriter:
         self._input_count = self._lookup_count = 0
         #: The ids of the tables that the row store can't hold.
         self._unstored: set[int] = set()
-        #: For some unique indexes, locked values that no committed row has.
-        self._free_values: dict[str, set[Key]] = {}
-        #: While the `_inputs` are deleted, those without children, by the number of the search.
-        self._childless: dict[int, ChildlessParents] | None = None
+        #: The running operation with all its input, and what its lookups have fetched.
+        self._running: tuple[Operation, Inputs] = "insert", ()
+        self._batches: BatchedLookups | None = None
+        self._wants_children = False
+        self._key_searches: dict[int, RowSearch] = {}
+        #: The remaining batches of a row's children, by the depth of the cascade.
+        self._children: dict[int, AsyncIterator[Rows]] = {}
         self._id_step: int = ctx.variables.get("auto_increment_increment", 1)
         self._options = WriterOptions(
             ctx.found_rows_flag,
@@ -131,21 +137,30 @@ class RowWriter:
         """
         results: list[Row] = []
         self._input_count += len(inputs)
-        for part in _split(inputs):
-            if self._input_count >= MANY_ROWS:
-                await escalate_locks(self.tx, *self.writer.related.values())
-            self._inputs, self._childless = part, {} if operation == "delete" else None
-            step = self.native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
-            while True:
-                if self._time_slice.is_over():
-                    await self._time_slice.yield_now()
-                if isinstance(step, list):
-                    break
-                step = await self._answer(*step)
-            results += step
+        self._running = operation, inputs
+        try:
+            for part in _split(inputs):
+                if self._input_count >= MANY_ROWS:
+                    await escalate_locks(self.tx, *self.writer.related.values())
+                self._inputs = part
+                results += await self._run_part(self.native, operation, part)
+        finally:
+            self._batches = None
+            self._children.clear()
         return results
 
-    async def _answer(self, name: str, table_id: int | None, arguments: Sequence[Any]) -> Any:
+    async def _run_part(self, native: _native.RowWriter, operation: str, part: Inputs) -> list[Row]:
+        step = native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
+        while True:
+            if self._time_slice.is_over():
+                await self._time_slice.yield_now()
+            if isinstance(step, list):
+                return step
+            step = await self._answer(native, *step)
+
+    async def _answer(
+        self, native: _native.RowWriter, name: str, table_id: int | None, arguments: Sequence[Any]
+    ) -> Any:
         writer = self.writer if table_id is None else self.writer.get_child(table_id, self.ctx)
         try:
             answer = await getattr(self, "_on_" + name)(writer, *arguments)
@@ -153,8 +168,8 @@ class RowWriter:
             if not self.plan.ignore or not is_ignorable(error):
                 raise
             self.ctx.warn("Warning", error.errno, error.message)
-            return self.native.skip_row()
-        return self.native.answer(answer)
+            return native.skip_row()
+        return native.answer(answer)
 
     # -- tables and waits ---------------------------------------------------------------------------------------------
 
@@ -181,16 +196,6 @@ class RowWriter:
     async def _on_spill(self, _: TableWriter) -> None:
         await spill_rows(self.tx)
 
-    async def _require_in_row_store(self, table: Table) -> None:
-        if table.id not in self._unstored and not await require_in_row_store(self.tx, table):
-            self._unstored.add(table.id)
-
-    async def _prepare_lookup(self, table: Table) -> None:
-        """Wait for the row store if the statement is large. Through a cascade, it can be so with few input rows."""
-        self._lookup_count += 1
-        if max(self._input_count, self._lookup_count) >= MANY_ROWS:
-            await self._require_in_row_store(table)
-
     async def _on_fire(self, writer: TableWriter, timing: int, event: int, old: Row, new: Row) -> Rows:
         kind = ("BEFORE", "AFTER")[timing], ("INSERT", "UPDATE", "DELETE")[event]
         return [await writer.triggers.fire(*kind, old or None, new or None, self.ctx, self.tx)]
@@ -200,34 +205,99 @@ class RowWriter:
     async def _on_normalize(self, writer: TableWriter, call: int, values: Row) -> Rows:
         return [describe_table(writer, self.ctx).normalizers[call](values)]
 
-    async def _on_find(self, writer: TableWriter, call: int, table_id: int, values: Row) -> Rows:
-        await self._prepare_lookup(writer.related[table_id])
-        if table_id in self._unstored and await self._is_known_childless(writer, call, values):
-            return ()
-        search = describe_table(writer, self.ctx).searches[call]
-        if not isinstance(search, Index):
-            return await search(self.tx, values)
-        return await self._find_unique(writer.table, search, writer.normalize(search, values))
+    async def _prepare_lookup(self, table: Table) -> BatchedLookups:
+        """Wait for the row store if the statement is large. Through a cascade, it can be so with few input rows."""
+        self._lookup_count += 1
+        is_large = max(self._input_count, self._lookup_count) >= MANY_ROWS
+        if is_large and table.id not in self._unstored and not await require_in_row_store(self.tx, table):
+            self._unstored.add(table.id)
+        if self._batches is None:
+            operation, inputs = self._running
+            count = len(inputs) * (len(self.plan.new_rows) if operation == "insert_values" else 1)
+            root = Level(self.writer.table, count, partial(self._predict, operation, inputs), self.plan.replace)
+            self._batches = BatchedLookups(self.tx, root, self._list_lookups)
+        return self._batches
 
-    async def _is_known_childless(self, writer: TableWriter, call: int, values: Row) -> bool:
-        description, rows = describe_table(writer, self.ctx), self._inputs
-        if self._childless is None or writer is not self.writer or isinstance(rows, LiteralRows) or len(rows) == 1:
-            return False
-        if writer.triggers or description.has_delete_actions:  # these could write a child after the search
-            return False
-        if call not in self._childless:
-            self._childless[call] = await find_childless(self.tx, self.plan, *description.child_searches[call], rows)
-        return self._childless[call].includes(self.tx, values)
+    def _list_lookups(self, table: Table) -> Sequence[Lookup]:
+        writer = self.writer if table.id == self.writer.table.id else self.writer.get_child(table.id, self.ctx)
+        return describe_table(writer, self.ctx).lookups
+
+    async def _predict(self, operation: Operation, inputs: Inputs) -> Images:
+        """Return the rows that an operation will probably replace, and those that it will write."""
+        width, start = len(self.writer.table.columns), self.plan.start
+        old_at = {"update": start, "delete": start, "cascade": 0, "replace": 0, "overwrite": 0}.get(operation)
+        new_at = {"add": 0, "require_parents": 0, "claim": 2, "replace": width, "overwrite": width}.get(operation)
+        old, new = await self._slice_rows(inputs, old_at), await self._slice_rows(inputs, new_at)
+        for part in _split(inputs) if operation in ("insert", "insert_values", "update") else ():
+            joined = await self._run_part(self.native.fork(), "predict_" + operation, part)
+            new += [rows[at : at + width] for rows in joined for at in range(0, len(rows), width)]
+        return old, new
+
+    async def _slice_rows(self, inputs: Inputs, start: int | None) -> list[Row]:
+        if start is None:
+            return []
+        rows, end = list[Row](), start + len(self.writer.table.columns)
+        for number in range(len(inputs)):
+            rows.append(tuple(inputs[number][start:end]))
+            if self._time_slice.is_over():
+                await self._time_slice.yield_now()
+        return rows
+
+    async def _on_predict_stored(self, writer: TableWriter, position: int, value: Value) -> Rows:
+        try:
+            return [(writer.get_converters(self.ctx, lenient=self.plan.ignore)[position](value, 1, lambda *_: None),)]
+        except MySQLError:  # The writer reports the error when it gets to the row.
+            return [(None,)]
+
+    async def _on_find(self, writer: TableWriter, call: int, values: Row) -> Rows:
+        lookup = describe_table(writer, self.ctx).lookups[call]
+        search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
+        if search.index is not None and search.index.kind == UNIQUE_MULTI_VALUED:
+            return await find_by_element(self.tx, search.table, lookup.positions[0], values)
+        if (found := await batches.find(search, value := search.normalize(values))) is not None:
+            return found
+        if search.collations:
+            return await find_by_columns(self.tx, search.table, search.columns, values, search.collations)
+        return () if (row := await find_unique(self.tx, search.table, search.index, value)) is None else (row,)
 
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
         table = writer.related[table_id]
-        await self._prepare_lookup(table)
-        return await self._find_unique(table, table.key_index, key)
+        if table_id not in self._key_searches:
+            self._key_searches[table_id] = RowSearch.of_key(table)
+        if (found := await (await self._prepare_lookup(table)).find(self._key_searches[table_id], key)) is not None:
+            return found
+        return () if (row := await find_unique(self.tx, table, None, key)) is None else (row,)
 
-    async def _find_unique(self, table: Table, index: Index | None, value: Key) -> Rows:
-        is_free = index is not None and table is self.writer.table and value in self._free_values.get(index.name, ())
-        row = await find_unique(self.tx, table, index, value, is_only_own=is_free)
-        return () if row is None else (row,)
+    async def _on_find_children(self, parent: TableWriter, call: int, depth: int, values: Row, new_values: Row) -> Rows:
+        """Return the first batch of a row's children. An empty row at its end says that there may be more."""
+        lookup = describe_table(parent, self.ctx).lookups[call]
+        search, batches = lookup.search, await self._prepare_lookup(lookup.search.table)
+        found = await batches.find_children(lookup, depth, values, from_any_table=self._wants_children)
+        if found is not None:
+            return found
+        children = await spool_by_columns(self.tx, search.table, search.columns, values, search.collations)
+        if isinstance(children, list):
+            batches.expect_children(lookup, depth, children, values, new_values)
+            return children
+
+        async def read() -> AsyncIterator[Rows]:
+            async for batch in read_batches(children):
+                batches.expect_children(lookup, depth, rows := list(batch), values, new_values)
+                yield [*rows, ()]
+
+        self._children[depth] = read()
+        return await self._on_read_children(parent, depth)
+
+    async def _on_read_children(self, _: TableWriter, depth: int) -> Rows:
+        return await anext(self._children[depth], None) or ()
+
+    async def _on_wants_children(self, _: TableWriter) -> Rows:
+        """Say whether a cascade may reach a table outside the row store, so that its path must be known in advance."""
+        if self._lookup_count >= MIN_ROWS:
+            stored = filter(None, map(self.tx.engine.row_store.table, self.writer.related))
+            has_oversized_rows = any(one.readable is not None and one.readable.has_oversized_rows for one in stored)
+            self._wants_children = has_oversized_rows or bool(self._unstored)
+        return [(int(self._wants_children),)]
 
     async def _on_require_single_row(self, writer: TableWriter, key: Key) -> Rows:
         has_duplicates = await find_duplicated_keys(self.tx, writer.table)

@@ -2,30 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import suppress
-from functools import partial
+from collections.abc import Sequence
 
-from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.values.text_format import format_double
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.transaction.locking import try_lock_whole_table
-from aurora_mysql.engine.transaction.prefetching import prefetch, should_prefetch
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.unique_values import check_counters, try_reserve_values
-from aurora_mysql.engine.transaction.write_input import BATCH_ROWS
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.engine.transaction.unique_values import check_counters
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, Value
-from aurora_mysql.sql.statements.row_writer.foreign_keys import checks_parents
+from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
-from aurora_mysql.sql.statements.row_writer.requests import DEFAULT, MANY_ROWS, Inputs, Rows, RowWriter
+from aurora_mysql.sql.statements.row_writer.requests import Inputs, Rows, RowWriter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
 #: From this many rows on, a statement locks a table that nobody else is writing: (in a transaction, with autocommit).
 TABLE_LOCK_ROWS = (5_000, 500)
-#: From this many rows on, one query looks for all values of a unique index that the row store can't search.
-_MIN_RESERVED_VALUES = 16
 
 
 class RowInserter(RowWriter):
@@ -40,7 +33,7 @@ class RowInserter(RowWriter):
         self.converters = plan.writer.get_converters(ctx, lenient=plan.ignore)
         #: The value of insert_id, once the statement has used it, and the number of values reserved from there.
         self._forced_id = self._forced_count = 0
-        #: The ids that were reserved last, unless they have been looked for.
+        #: The ids that were reserved last.
         self._new_ids = range(0)
         self._expected_rows = 0
 
@@ -55,11 +48,7 @@ class RowInserter(RowWriter):
         if not engine.auto_increment.is_checked(table):
             await check_counters(self.tx, table)
         # The core writes only tables that the row store has, and without a key, no search asks for this one.
-        if (
-            table.key_index is None
-            and row_count < _MIN_RESERVED_VALUES
-            and (stored := engine.row_store.table(table.id))
-        ):
+        if table.key_index is None and row_count < MIN_ROWS and (stored := engine.row_store.table(table.id)):
             await engine.row_store.load(stored, self.tx.ctx)
 
     async def insert_values(self, literals: Sequence[Sequence[Value]]) -> None:
@@ -70,10 +59,8 @@ class RowInserter(RowWriter):
     async def insert_rows(self, inputs: Inputs) -> None:
         """Insert rows that have a value or DEFAULT for each of the plan's `targets`."""
         await self.prepare(len(inputs))
-        if len(inputs) >= _MIN_RESERVED_VALUES and not self.writer.table.temporary:
-            row_count = max(self._input_count + len(inputs), self._expected_rows)
-            await self._try_lock_table(row_count)
-            await self._prefetch(inputs, is_large=row_count >= MANY_ROWS)
+        if len(inputs) >= MIN_ROWS and not self.writer.table.temporary:
+            await self._try_lock_table(max(self._input_count + len(inputs), self._expected_rows))
         await self.run("insert", inputs)
 
     async def _try_lock_table(self, row_count: int) -> None:
@@ -86,52 +73,10 @@ class RowInserter(RowWriter):
             await self.tx.use_table(self.writer.table)
             try_lock_whole_table(self.tx, self.writer.table)
 
-    async def _prefetch(self, inputs: Inputs, *, is_large: bool) -> None:
-        """Run one query for each unique index and each parent that the row store can't search."""
-        for table, index, names in self._list_lookups(with_parents=is_large and checks_parents(self.ctx)):
-            if is_large:
-                await self._require_in_row_store(table)
-                if table.id not in self._unstored and table is not self.writer.table:
-                    continue
-            if await should_prefetch(self.tx, table, index):
-                values = await self._list_values(table, index, names, inputs)
-                if values and (table is not self.writer.table or not await self._try_reserve(index, values)):
-                    await prefetch(self.tx, table, index, values)
-
-    def _list_lookups(self, *, with_parents: bool) -> Iterator[tuple[Table, Index, Sequence[str]]]:
-        """Yield the unique indexes in which each row is looked up, with the row's columns that have the values."""
-        table, catalog = self.writer.table, self.writer.engine.catalog_of(self.ctx)
-        yield from ((table, index, index.columns) for index in self.writer.unique)
-        for key in table.foreign_keys if with_parents else ():
-            parent = catalog.table(key.ref_database, key.ref_table)
-            if parent and parent is not table and parent.key_index and parent.key_columns == key.ref_columns:
-                yield parent, parent.key_index, key.columns
-
     def build_result(self) -> Ok:
         ctx, first_id = self.ctx, self.counts.first_id
         ctx.last_insert_id = first_id or ctx.last_insert_id
         return Ok(*self.native.summarize_insert(self._several, len(ctx.warnings), ctx.id_from_function))
-
-    async def _list_values(self, table: Table, index: Index, names: Sequence[str], inputs: Inputs) -> list[Key]:
-        """Return the keys in a unique index that the rows will probably have in the columns `names`."""
-        positions, values = [self.writer.table.position[name.lower()] for name in names], list[Key]()
-        if not set(positions) <= set(self.plan.positions):
-            return values
-        is_own = table is self.writer.table
-        normalize = partial(self.writer.normalize, index) if is_own else self.tx.engine.keys_of(table).values_key
-        sources = [(self.plan.positions.index(position), self.converters[position]) for position in positions]
-        for row in map(inputs.__getitem__, range(len(inputs))):
-            if self._time_slice.is_over():
-                await self._time_slice.yield_now()
-            if all(row[at] is not None and row[at] is not DEFAULT for at, _ in sources):
-                with suppress(MySQLError):  # the writer reports the error when it gets to the row
-                    values.append(normalize([convert(row[at], 1, lambda *_: None) for at, convert in sources]))
-        return values
-
-    async def _try_reserve(self, index: Index, values: Sequence[Key]) -> bool:
-        if are_free := await try_reserve_values(self.tx, self.writer.table, index, values):
-            self._free_values[index.name] = set(values)
-        return are_free
 
     async def _on_reserve_ids(self, writer: TableWriter, count: int) -> Rows:
         """Reserve values of the session's sequence, and return the first. Raises 1467."""
@@ -160,10 +105,7 @@ class RowInserter(RowWriter):
     async def _on_find_by_key(self, writer: TableWriter, table_id: int, key: Key) -> Rows:
         """Look for the next generated ids together, when the first of them is needed."""
         table, ids = self.writer.table, self._new_ids
-        is_generated = table_id == table.id and table.key_positions == (self.writer.auto_position,) and key[0] in ids
-        if is_generated and table.key_index is not None and not table.temporary:
-            ids = ids[ids.index(key[0]) :]
-            self._new_ids = ids[BATCH_ROWS:]
-            if len(ids) >= _MIN_RESERVED_VALUES and await should_prefetch(self.tx, table, table.key_index):
-                await self._try_reserve(table.key_index, [(number,) for number in ids[:BATCH_ROWS]])
+        if table_id == table.id and table.key_positions == (self.writer.auto_position,) and key[0] in ids:
+            batches = await self._prepare_lookup(table)
+            await batches.expect_ids(ids[ids.index(key[0]) :])
         return await super()._on_find_by_key(writer, table_id, key)

@@ -1,6 +1,5 @@
 """Test the memory of uncommitted rows: replaced images are dropped, and rows beyond a limit go to disk."""
 
-import asyncio
 import os
 import random
 import resource
@@ -15,7 +14,7 @@ from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.rows import large_overlay
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.transaction import duckdb_calls, large_writes, write_input
-from aurora_mysql.sql.statements.row_writer import childless_parents, description, requests
+from aurora_mysql.sql.statements.row_writer import requests
 from tests.support.cluster import wait_for
 from tests.support.engine_world import ITEMS
 from tests.support.local_server import query, run_local_server
@@ -301,31 +300,3 @@ def test_a_large_insert_runs_no_query_for_each_row(session, monkeypatch, is_stor
         query(session, "INSERT IGNORE INTO u VALUES " + ",".join(f"({n}, {n}, 1)" for n in range(start, start + 1000)))
     assert not calls if is_stored else 0 < len(calls) < 20
     assert query(session, "SELECT COUNT(*) FROM u") == [(1500,)]
-
-
-@pytest.mark.parametrize("is_outdated", [False, True])
-def test_a_large_delete_looks_for_children_with_one_query(server, session, monkeypatch, is_outdated):
-    async def refuse(*_, **__):
-        return False
-
-    async def find_and_commit(*arguments):
-        found = await childless_parents.find_childless(*arguments)
-        await asyncio.to_thread(query, other, "INSERT INTO u VALUES (9, NULL)")
-        return found
-
-    for name in ("require", "load"):
-        monkeypatch.setattr(RowStore, name, refuse)
-    query(session, "INSERT INTO t (id, v) SELECT n, n + 100 FROM n WHERE n BETWEEN 2 AND 30")
-    query(session, "ALTER TABLE t ADD UNIQUE (v)")
-    query(session, "CREATE TABLE u (id INT PRIMARY KEY, v INT, FOREIGN KEY (v) REFERENCES t (v))")
-    for sql in ("INSERT INTO u VALUES (1, 105), (2, 106)", "BEGIN", "UPDATE u SET v = 107 WHERE id = 2"):
-        query(session, sql)
-    find, calls = description.find_by_columns, []
-    monkeypatch.setattr(description, "find_by_columns", lambda *arguments: calls.append(1) or find(*arguments))
-    monkeypatch.setattr(requests, "MANY_ROWS", 10)
-    if is_outdated:
-        monkeypatch.setattr(requests, "find_childless", find_and_commit)
-    with server.connect() as other:
-        query(session, "DELETE IGNORE wide, t FROM wide RIGHT JOIN t ON wide.id = -t.id")
-    assert query(session, "SELECT id FROM t ORDER BY id") == [(5,), (7,)]
-    assert len(calls) == (30 if is_outdated else 2)

@@ -87,8 +87,7 @@ impl EncodedInput {
     }
 
     fn decode<'a>(&'a self, arena: &'a Bump, number: usize) -> Input<'a> {
-        let values = bumpalo::collections::Vec::from_iter_in(Values(&self.0), arena).into_bump_slice();
-        Input { values, marks: &self.1, number }
+        Input { values: Values(&self.0).collect_in(arena, self.1.len()), marks: &self.1, number }
     }
 }
 
@@ -104,9 +103,7 @@ impl Inputs {
         match self {
             Self::Objects(inputs) => Some(inputs.get(number)?.decode(arena, number)),
             Self::Encoded(rows) => {
-                let mut values = bumpalo::collections::Vec::with_capacity_in(width, arena);
-                values.extend(Values(rows.get(number)?));
-                Some(Input { values: values.into_bump_slice(), marks: &[], number })
+                Some(Input { values: Values(rows.get(number)?).collect_in(arena, width), marks: &[], number })
             }
         }
     }
@@ -235,6 +232,18 @@ impl RowWriter {
         let mut progress = Progress::new(Some(start_time_us));
         progress.ids.step = id_step;
         Ok(Self { statement, default: default.unbind(), progress, running: Mutex::default(), releases_gil: false })
+    }
+
+    /// Returns a writer of the same statement, which can predict rows while this one is paused.
+    fn fork(&self, py: Python) -> Self {
+        let (statement, progress) = (self.statement.clone(), Progress::new(self.progress.start_time_us));
+        Self {
+            statement,
+            default: self.default.clone_ref(py),
+            progress,
+            running: Mutex::default(),
+            releases_gil: false,
+        }
     }
 
     fn start<'py>(&mut self, operation: &str, rows: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {

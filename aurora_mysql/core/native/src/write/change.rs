@@ -136,7 +136,7 @@ impl<'a> Writer<'a> {
         }
         self.check(table, new, None).await?;
         self.require_parents(table, new, Some(old), None).await?;
-        self.write_with_cascades(table, old, Some(new)).await?;
+        self.write_with_cascades(old, Some(new)).await?;
         match table.auto_increment {
             Some((at, _)) if old[at] == new[at] => Ok(()),
             // As in MySQL, an upsert keeps its reserved ids unless it has just used one of them.
@@ -187,7 +187,7 @@ impl<'a> Writer<'a> {
     pub(super) async fn delete_row(&mut self, old: Row<'a>) -> Outcome {
         self.fire(Timing::Before, Event::Delete, old, &[]).await?;
         let (current, mark) = (self.refresh(old).await?.unwrap_or(old), self.mark_writes());
-        let outcome = self.write_with_cascades(self.table, current, None).await;
+        let outcome = self.write_with_cascades(current, None).await;
         self.undo_if_skipped(mark, outcome)?;
         self.fire(Timing::After, Event::Delete, old, &[]).await.map(|_| ())
     }

@@ -1,34 +1,24 @@
-//! Checks that the parents of a row exist, and carries a parent's change to its children.
+//! Checks that the parents of a row exist.
 
-use super::description::{Action, ForeignKey, Identity, Table};
-use super::keys::Claims;
-use super::values::is_forbidden_null;
-use super::{Answer, Outcome, Request, Writer, to_value};
+use super::description::{ForeignKey, Identity, Table};
+use super::{Outcome, Writer, to_value};
 use crate::context::Declined;
 use crate::exec::Row;
 use crate::exec::locking::name_row;
-use crate::ids::TableId;
 use crate::key;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
-use crate::value::{Value, encode_values};
-
-const MAX_CASCADE_DEPTH: usize = 15;
-
-/// A row of a table, and the image that replaces it unless it is deleted.
-type Change<'a> = (&'a Table, Row<'a>, Option<Row<'a>>);
-
-#[derive(Default)]
-struct Cascade<'a> {
-    /// The rows whose cascades have led to the current one. Each is written after its children.
-    path: Vec<(TableId, Row<'a>)>,
-    /// The changes that have a child in `path`. Its pending image would undo the cascade, so they are repeated later.
-    unfinished: Vec<Change<'a>>,
-}
+use crate::value::Value;
 
 impl<'a> Writer<'a> {
     /// Returns whether two lists of values are equal in the referenced columns, so that 'Ann' can match 'ann'.
-    async fn are_linked(&mut self, owner: &'a Table, key: &ForeignKey, one: Row<'a>, other: Row<'a>) -> Outcome<bool> {
+    pub(super) async fn are_linked(
+        &mut self,
+        owner: &'a Table,
+        key: &ForeignKey,
+        one: Row<'a>,
+        other: Row<'a>,
+    ) -> Outcome<bool> {
         if one == other || one.contains(&Value::Null) || other.contains(&Value::Null) {
             return Ok(one == other);
         }
@@ -51,7 +41,7 @@ impl<'a> Writer<'a> {
         self.require_changed_parents(table, row, old, cascading).await
     }
 
-    async fn require_changed_parents(
+    pub(super) async fn require_changed_parents(
         &mut self,
         table: &'a Table,
         row: Row<'a>,
@@ -134,133 +124,5 @@ impl<'a> Writer<'a> {
                 }
             }
         }
-    }
-
-    /// Applies the actions of the children's keys, and replaces `old` with `new` or deletes it.
-    pub(super) async fn write_with_cascades(
-        &mut self,
-        table: &'a Table,
-        old: Row<'a>,
-        new: Option<Row<'a>>,
-    ) -> Outcome {
-        let is_changed = |key: &ForeignKey| new.is_none_or(|new| key.positions.iter().any(|&at| old[at] != new[at]));
-        if !self.context.flags.checks_foreign_keys || !table.children.iter().any(is_changed) {
-            return self.write(table, Some(old), new).await;
-        }
-        let mut cascade = Cascade::default();
-        Box::pin(self.cascade_from((table, old, new), &mut cascade)).await?;
-        self.write(table, Some(old), new).await?;
-        if let Some(new) = new {
-            // A new reference may be to a value that this very change has taken away.
-            Box::pin(self.require_changed_parents(table, new, Some(old), None)).await?;
-        }
-        self.finish(cascade).await
-    }
-
-    /// Applies the actions of the children's keys for a row that is already deleted.
-    pub async fn cascade_deletion(&mut self, table: &'a Table, old: Row<'a>) -> Outcome {
-        if table.children.is_empty() || !self.context.flags.checks_foreign_keys {
-            return Ok(());
-        }
-        self.finish(Cascade { path: Vec::new(), unfinished: vec![(table, old, None)] }).await
-    }
-
-    /// Carries out the unfinished changes, each of which counts as one level deeper than the one before.
-    async fn finish(&mut self, mut cascade: Cascade<'a>) -> Outcome {
-        let mut depth = 0;
-        while !cascade.unfinished.is_empty() {
-            for change in std::mem::take(&mut cascade.unfinished) {
-                cascade.path = vec![(change.0.identity.id, &[][..]); depth];
-                Box::pin(self.cascade_from(change, &mut cascade)).await?;
-            }
-            depth += 1;
-        }
-        Ok(())
-    }
-
-    async fn cascade_from(&mut self, (table, old, new): Change<'a>, cascade: &mut Cascade<'a>) -> Outcome {
-        cascade.path.push((table.identity.id, old));
-        for (number, key) in table.children.iter().enumerate() {
-            let (values, identity) = (self.pick(old, &key.positions), key.other.as_ref().ok_or(Declined::Constraint)?);
-            let new_values = new.map(|new| self.pick(new, &key.positions));
-            if values.contains(&Value::Null) || new_values == Some(values) {
-                continue;
-            }
-            let action = if new.is_some() { key.on_update } else { key.on_delete };
-            let is_postponed = if new.is_some() { key.postpones.1 } else { key.postpones.0 };
-            for &candidate in self.find(table, identity.id, &key.lookup, values).await? {
-                self.pace().await?;
-                let primary = self.identify(table, &identity.key, candidate).await?;
-                let Some(row) = self.lock_row(identity, primary, Mode::Exclusive).await? else { continue };
-                let is_pending = action != Action::Restrict && cascade.path.contains(&(identity.id, row));
-                if (is_pending && new.is_none())
-                    || !self.are_linked(table, key, values, self.pick(row, &key.other_positions)).await?
-                {
-                    continue;
-                }
-                if is_postponed {
-                    self.ask(("postpone_referenced", Declined::Constraint), table, &[to_value(number)], &[old]).await?;
-                    break;
-                }
-                if action == Action::Restrict || cascade.path.len() > MAX_CASCADE_DEPTH {
-                    let place = [to_value(number), to_value(u8::from(action != Action::Restrict))];
-                    return Err(self.refuse("refuse_referenced", table, &place, &[old]).await);
-                }
-                if is_pending {
-                    cascade.unfinished.push((table, old, new));
-                    continue;
-                }
-                let child = self.describe_child(key, identity.id).await?;
-                let image = match (action, new_values) {
-                    (Action::Cascade, None) => None,
-                    (Action::Cascade, Some(_)) => Some(self.follow(table, number, child, old, row, new_values).await?),
-                    _ => Some(self.follow(table, number, child, old, row, None).await?),
-                };
-                Box::pin(self.cascade_from((child, row, image), cascade)).await?;
-                self.write(child, Some(row), image).await?;
-            }
-        }
-        cascade.path.pop();
-        Ok(())
-    }
-
-    async fn describe_child(&mut self, key: &'a ForeignKey, id: TableId) -> Outcome<&'a Table> {
-        if let Some(child) = key.child.get() {
-            return Ok(child);
-        }
-        let request = || Request { name: "describe", table: Some(id), values: encode_values(&[]), rows: Vec::new() };
-        match self.exchange(Declined::Constraint, request).await? {
-            Answer::Table(child) => Ok(key.child.get_or_init(|| child)),
-            _ => Err(Declined::Constraint.into()),
-        }
-    }
-
-    /// Returns the checked image of a child's row that gets new values or NULLs for the key `number` of `parent`.
-    async fn follow(
-        &mut self,
-        parent: &'a Table,
-        number: usize,
-        child: &'a Table,
-        parent_row: Row<'a>,
-        row: Row<'a>,
-        values: Option<Row<'a>>,
-    ) -> Outcome<Row<'a>> {
-        let (key, image) = (&parent.children[number], self.arena.alloc_slice_copy(row));
-        for (part, &at) in key.other_positions.iter().enumerate() {
-            image[at] = values.map_or(Value::Null, |values| values[part]);
-        }
-        let has_nulls = key.other_positions.iter().any(|&at| is_forbidden_null(child, at, image));
-        if has_nulls || (key.has_other_types && values.is_some()) {
-            let stored = self.ask_for_row("store_cascaded", parent, &[to_value(number)], &[parent_row, image]).await?;
-            image.copy_from_slice(stored);
-        }
-        self.generate(child, image, false).await?;
-        self.check(child, image, Some(row)).await?;
-        if let Some(unique) = self.find_duplicate(child, row, image, false, &mut Claims::new()).await? {
-            let place = [to_value(number), to_value(unique)];
-            return Err(self.refuse("refuse_cascaded_duplicate", parent, &place, &[parent_row, image]).await);
-        }
-        self.require_parents(child, image, Some(row), Some(&key.name)).await?;
-        Ok(image)
     }
 }

@@ -46,7 +46,7 @@ impl<'a> Writer<'a> {
         let (table, rules) = (self.table, &self.plan.rules);
         // A schema change that has locked the table relies on its counter standing still.
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
-        let row = self.state.decode_mut(&table.initial);
+        let row = self.arena.alloc_slice_copy(self.initial.get_or_insert_with(|| self.state.decode(&table.initial)));
         let has_trigger = self.has_trigger(Timing::Before, Event::Insert);
         for is_computed in [false, true] {
             for &at in &rules.omitted {

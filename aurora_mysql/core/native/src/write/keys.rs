@@ -161,6 +161,36 @@ impl<'a> Writer<'a> {
         lookup: &Lookup,
         values: Row<'a>,
     ) -> Outcome<&'a [Row<'a>]> {
+        match self.try_find(owner, table, lookup, values).await? {
+            Ok(rows) => Ok(rows),
+            Err(reason) => self.look_up(("find", reason), owner, &[to_value(lookup.call)], &[values]).await,
+        }
+    }
+
+    /// Has Python find rows, and returns them.
+    pub(super) async fn look_up(
+        &mut self,
+        request: (&'static str, Declined),
+        owner: &Table,
+        values: &[Value<'_>],
+        rows: &[&[Value<'_>]],
+    ) -> Outcome<&'a [Row<'a>]> {
+        let found = self.ask(request, owner, values, rows).await?;
+        if self.is_cascading && !self.progress.asks_for_children {
+            self.progress.asks_for_children =
+                self.ask_for_value("wants_children", self.table, &[], &[]).await? == Value::Int(1);
+        }
+        Ok(found)
+    }
+
+    /// Returns what `find` does, or the reason why the row store can't answer.
+    pub(super) async fn try_find(
+        &mut self,
+        owner: &'a Table,
+        table: TableId,
+        lookup: &Lookup,
+        values: Row<'a>,
+    ) -> Outcome<Attempt<&'a [Row<'a>]>> {
         self.open(table, None).await?;
         while lookup.index.as_ref().is_some_and(|index| !self.try_index_own_rows(owner, index)) {
             self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
@@ -173,12 +203,8 @@ impl<'a> Writer<'a> {
                 self.fetch(index, &range)
             });
             match found {
-                Ok(rows) => return Ok(rows),
                 Err(Declined::PageWait) => self.wait_for_pages().await?,
-                Err(reason) => {
-                    let place = [to_value(lookup.call), to_value(table.0)];
-                    return self.ask(("find", reason), owner, &place, &[values]).await;
-                }
+                found => return Ok(found),
             }
         }
     }
@@ -217,7 +243,9 @@ impl<'a> Writer<'a> {
                 Ok(rows) => break rows,
                 Err(Declined::PageWait) => self.wait_for_pages().await?,
                 Err(reason) => {
-                    break self.ask(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key]).await?;
+                    break self
+                        .look_up(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key])
+                        .await?;
                 }
             }
         };

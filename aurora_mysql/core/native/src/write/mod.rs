@@ -4,6 +4,7 @@
 //! table that isn't loaded, an unusual value, or a warning or an error. `sql/statements/row_writer/requests.py` has a method for each
 //! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
 
+mod cascade;
 mod change;
 mod conversion_cache;
 pub mod description;
@@ -13,6 +14,7 @@ mod insert;
 mod keys;
 pub mod operation;
 mod postgresql;
+mod prediction;
 pub mod progress;
 mod storage;
 mod values;
@@ -102,6 +104,10 @@ pub struct Writer<'a> {
     /// Searches the row store, and counts the work since the last pause.
     state: State<'a>,
     progress: &'a mut Progress,
+    /// The decoded row that a new row starts from.
+    initial: Option<Row<'a>>,
+    /// The writer changes a child row for a cascade.
+    is_cascading: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -115,7 +121,29 @@ impl<'a> Writer<'a> {
     ) -> Self {
         let mut state = State::new(&plan.table.keys, arena, &[], Vec::new());
         state.max_work = 2 * MAX_WORK;
-        Self { context, exchange, plan, table: &plan.table, literals, arena, state, progress }
+        Self {
+            context,
+            exchange,
+            plan,
+            table: &plan.table,
+            literals,
+            arena,
+            state,
+            progress,
+            initial: None,
+            is_cascading: false,
+        }
+    }
+
+    /// Returns a writer for a cascade, which keeps its values in another arena. The caller takes its work back.
+    fn with_arena<'b>(&'b mut self, arena: &'b Bump) -> Writer<'b> {
+        let mut writer = Writer::new(self.context, self.exchange, self.plan, self.literals, arena, self.progress);
+        (writer.state.work, writer.is_cascading) = (self.state.work, true);
+        writer
+    }
+
+    fn into_work(self) -> usize {
+        self.state.work
     }
 
     /// Exchanges the work since the last pause, so that it can pass from one writer of an operation to the next.
@@ -153,7 +181,7 @@ impl<'a> Writer<'a> {
         let rows = || rows.iter().map(|row| encode_values(row)).collect();
         let request = || Request { name, table, values: encode_values(values), rows: rows() };
         let Answer::Rows(rows) = self.exchange(reason, request).await? else { return Err(reason.into()) };
-        Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.state.decode(self.arena.alloc_slice_copy(row)))))
+        Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.decode_copy(row))))
     }
 
     async fn ask_for_row(
@@ -216,6 +244,10 @@ impl<'a> Writer<'a> {
             self.context.transaction().writes.roll_back(mark.position(), usize::MAX, |_, _| {});
         }
         outcome
+    }
+
+    fn decode_copy(&self, row: &[u8]) -> Row<'a> {
+        self.state.decode(self.arena.alloc_slice_copy(row))
     }
 
     fn pick(&self, row: &[Value<'a>], positions: &[usize]) -> Row<'a> {

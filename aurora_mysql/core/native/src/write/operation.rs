@@ -29,6 +29,10 @@ pub enum Operation {
     RequireParents,
     /// Takes the number of a unique index, 1 for a shared lock, and a row. Returns the row that has the same values.
     Claim,
+    /// These return the indexed values of the rows that `Insert`, `InsertValues` and `Update` will probably write.
+    PredictInsert,
+    PredictInsertValues,
+    PredictUpdate,
 }
 
 impl Operation {
@@ -52,8 +56,15 @@ impl<'a> Writer<'a> {
             Operation::Replace => return self.replace(&row[..row.len() / 2], &row[row.len() / 2..]).await.map(Some),
             Operation::Overwrite => self.overwrite(&row[..row.len() / 2], &row[row.len() / 2..]).await?,
             Operation::Remove => self.remove(input).await?,
-            Operation::Cascade => self.cascade_deletion(table, row).await?,
+            Operation::Cascade => self.cascade_deletion(row).await?,
             Operation::RequireParents => self.require_parents(table, row, None, None).await?,
+            Operation::PredictInsert => {
+                return self.predict_insert(std::slice::from_ref(&self.plan.rules.given), input).await.map(Some);
+            }
+            Operation::PredictInsertValues => {
+                return self.predict_insert(&self.plan.rules.new_rows, input).await.map(Some);
+            }
+            Operation::PredictUpdate => return self.predict_update(input).await.map(Some),
             Operation::Claim => {
                 let [number, is_shared, row @ ..] = row else { return Err(Declined::Value.into()) };
                 let (unique, is_shared) = (&table.unique[read_id(*number) as usize], read_id(*is_shared) == 1);

@@ -61,7 +61,7 @@ impl<'a> Writer<'a> {
             self.remove(Input { values, ..Input::default() }).await?;
         }
         for &row in rows {
-            self.cascade_deletion(self.table, row).await?;
+            self.cascade_deletion(row).await?;
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ impl<'a> Input<'a> {
 
 impl<'a> Writer<'a> {
     /// Returns the value of an expression, unless Python is needed. A program has no effect before its first request.
-    fn evaluate(
+    pub(super) fn evaluate(
         &mut self,
         expr: &Expr,
         programs: &'a [Arc<Program>],

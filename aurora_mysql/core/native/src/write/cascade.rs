@@ -1,0 +1,223 @@
+//! Carries a parent's change to its children.
+//!
+//! Each level of a cascade keeps one batch of children in memory, and frees the values of a child once it is written.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bumpalo::Bump;
+
+use super::description::{Action, ForeignKey, Table};
+use super::keys::Claims;
+use super::values::is_forbidden_null;
+use super::{Answer, Outcome, Request, Writer, to_value};
+use crate::context::Declined;
+use crate::exec::Row;
+use crate::ids::TableId;
+use crate::locks::mode::Mode;
+use crate::value::{Value, encode_values};
+
+const MAX_CASCADE_DEPTH: usize = 15;
+
+/// A row whose children are being changed. It is written after them.
+struct Parent<'a> {
+    table: &'a Arc<Table>,
+    old: Row<'a>,
+    /// `None` if the row is deleted.
+    new: Option<Row<'a>>,
+    /// The row whose cascade has led to this one.
+    cause: Option<&'a Parent<'a>>,
+    depth: usize,
+}
+
+impl Parent<'_> {
+    fn is_on_path(&self, table: TableId, row: Row) -> bool {
+        std::iter::successors(Some(self), |it| it.cause).any(|it| it.table.identity.id == table && it.old == row)
+    }
+}
+
+/// The encoded changes that have a child on their path. Its pending image would undo the cascade, so they are repeated later.
+type Unfinished = Vec<(Arc<Table>, Vec<u8>, Option<Vec<u8>>)>;
+
+impl<'a> Writer<'a> {
+    /// Applies the actions of the children's keys, and replaces `old` with `new` or deletes it.
+    pub(super) async fn write_with_cascades(&mut self, old: Row<'a>, new: Option<Row<'a>>) -> Outcome {
+        let table = &self.plan.table;
+        let is_changed = |key: &ForeignKey| new.is_none_or(|new| key.positions.iter().any(|&at| old[at] != new[at]));
+        if !self.context.flags.checks_foreign_keys || !table.children.iter().any(is_changed) {
+            return self.write(table, Some(old), new).await;
+        }
+        let mut unfinished = Unfinished::new();
+        Box::pin(self.cascade_from(Parent { table, old, new, cause: None, depth: 0 }, &mut unfinished)).await?;
+        self.write(table, Some(old), new).await?;
+        if let Some(new) = new {
+            // A new reference may be to a value that this very change has taken away.
+            Box::pin(self.require_changed_parents(table, new, Some(old), None)).await?;
+        }
+        Box::pin(self.finish(unfinished)).await
+    }
+
+    /// Applies the actions of the children's keys for a row that is already deleted.
+    pub async fn cascade_deletion(&mut self, old: Row<'a>) -> Outcome {
+        if self.table.children.is_empty() || !self.context.flags.checks_foreign_keys {
+            return Ok(());
+        }
+        Box::pin(self.finish(vec![(self.plan.table.clone(), encode_values(old), None)])).await
+    }
+
+    /// Carries out the unfinished changes, each of which counts as one level deeper than the one before.
+    async fn finish(&mut self, mut unfinished: Unfinished) -> Outcome {
+        let mut depth = 0;
+        while !unfinished.is_empty() {
+            for (table, old, new) in &std::mem::take(&mut unfinished) {
+                let arena = Bump::new();
+                let mut writer = self.with_arena(&arena);
+                let (old, new) = (writer.state.decode(old), new.as_ref().map(|new| writer.state.decode(new)));
+                Box::pin(writer.cascade_from(Parent { table, old, new, cause: None, depth }, &mut unfinished)).await?;
+                self.state.work = writer.into_work();
+            }
+            depth += 1;
+        }
+        Ok(())
+    }
+
+    async fn cascade_from(&mut self, parent: Parent<'a>, unfinished: &mut Unfinished) -> Outcome {
+        let Parent { table, old, new, depth, .. } = parent;
+        for (number, key) in table.children.iter().enumerate() {
+            let (values, child) = (self.pick(old, &key.positions), key.other.as_ref().ok_or(Declined::Constraint)?.id);
+            let new_values = new.map_or(&[][..], |new| self.pick(new, &key.positions));
+            if values.contains(&Value::Null) || new_values == values {
+                continue;
+            }
+            self.open(child, None).await?;
+            let found = match self.progress.asks_for_children {
+                true => Err(Declined::NotInRowStore),
+                false => self.try_find(table, child, &key.lookup, values).await?,
+            };
+            let place = [to_value(key.lookup.call), to_value(depth)];
+            let batch = match found {
+                Ok(rows) => rows,
+                Err(reason) => self.look_up(("find_children", reason), table, &place, &[values, new_values]).await?,
+            };
+            let mut has_more = self.change_children(&parent, number, batch, unfinished).await?;
+            while has_more {
+                let arena = Bump::new();
+                let mut writer = self.with_arena(&arena);
+                let batch = writer.ask(("read_children", Declined::ManyRows), table, &place[1..], &[]).await?;
+                has_more = writer.change_children(&parent, number, batch, unfinished).await?;
+                self.state.work = writer.into_work();
+            }
+        }
+        Ok(())
+    }
+
+    /// Changes a batch of children by the key `number`. Returns true if it ends with an empty row, which announces more.
+    async fn change_children(
+        &mut self,
+        parent: &Parent<'_>,
+        number: usize,
+        batch: &[Row<'_>],
+        unfinished: &mut Unfinished,
+    ) -> Outcome<bool> {
+        let mut arena = Bump::new();
+        for &candidate in batch {
+            if candidate.is_empty() {
+                return Ok(true);
+            }
+            arena.reset();
+            let mut writer = self.with_arena(&arena);
+            let flow = writer.change_child(parent, number, candidate, unfinished).await;
+            self.state.work = writer.into_work();
+            if flow?.is_break() {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    async fn change_child(
+        &mut self,
+        parent: &'a Parent<'a>,
+        number: usize,
+        candidate: Row<'a>,
+        unfinished: &mut Unfinished,
+    ) -> Outcome<ControlFlow<()>> {
+        const NEXT: Outcome<ControlFlow<()>> = Ok(ControlFlow::Continue(()));
+        self.pace().await?;
+        let (&Parent { table, old, new, depth, .. }, key) = (parent, &parent.table.children[number]);
+        let (values, identity) = (self.pick(old, &key.positions), key.other.as_ref().ok_or(Declined::Constraint)?);
+        let (action, is_postponed) =
+            if new.is_some() { (key.on_update, key.postpones.1) } else { (key.on_delete, key.postpones.0) };
+        let primary = self.identify(table, &identity.key, candidate).await?;
+        let Some(row) = self.lock_row(identity, primary, Mode::Exclusive).await? else { return NEXT };
+        let is_pending = action != Action::Restrict && parent.is_on_path(identity.id, row);
+        if (is_pending && new.is_none())
+            || !self.are_linked(table, key, values, self.pick(row, &key.other_positions)).await?
+        {
+            return NEXT;
+        }
+        if is_postponed {
+            self.ask(("postpone_referenced", Declined::Constraint), table, &[to_value(number)], &[old]).await?;
+            return Ok(ControlFlow::Break(()));
+        }
+        if action == Action::Restrict || depth >= MAX_CASCADE_DEPTH {
+            let place = [to_value(number), to_value(u8::from(action != Action::Restrict))];
+            return Err(self.refuse("refuse_referenced", table, &place, &[old]).await);
+        }
+        if is_pending {
+            unfinished.push((table.clone(), encode_values(old), new.map(encode_values)));
+            return NEXT;
+        }
+        let child = self.describe_child(key, identity.id).await?;
+        let image = match (action, new.map(|new| self.pick(new, &key.positions))) {
+            (Action::Cascade, None) => None,
+            (Action::Cascade, new_values) => Some(self.follow(table, number, child, old, row, new_values).await?),
+            _ => Some(self.follow(table, number, child, old, row, None).await?),
+        };
+        if !child.children.is_empty() {
+            let next = Parent { table: child, old: row, new: image, cause: Some(parent), depth: depth + 1 };
+            Box::pin(self.cascade_from(next, unfinished)).await?;
+        }
+        self.write(child, Some(row), image).await.and(NEXT)
+    }
+
+    async fn describe_child(&mut self, key: &'a ForeignKey, id: TableId) -> Outcome<&'a Arc<Table>> {
+        if let Some(child) = key.child.get() {
+            return Ok(child);
+        }
+        let request = || Request { name: "describe", table: Some(id), values: encode_values(&[]), rows: Vec::new() };
+        match self.exchange(Declined::Constraint, request).await? {
+            Answer::Table(child) => Ok(key.child.get_or_init(|| child)),
+            _ => Err(Declined::Constraint.into()),
+        }
+    }
+
+    /// Returns the checked image of a child's row that gets new values or NULLs for the key `number` of `parent`.
+    async fn follow(
+        &mut self,
+        parent: &'a Table,
+        number: usize,
+        child: &'a Table,
+        parent_row: Row<'a>,
+        row: Row<'a>,
+        values: Option<Row<'a>>,
+    ) -> Outcome<Row<'a>> {
+        let (key, image) = (&parent.children[number], self.arena.alloc_slice_copy(row));
+        for (part, &at) in key.other_positions.iter().enumerate() {
+            image[at] = values.map_or(Value::Null, |values| values[part]);
+        }
+        let has_nulls = key.other_positions.iter().any(|&at| is_forbidden_null(child, at, image));
+        if has_nulls || (key.has_other_types && values.is_some()) {
+            let stored = self.ask_for_row("store_cascaded", parent, &[to_value(number)], &[parent_row, image]).await?;
+            image.copy_from_slice(stored);
+        }
+        self.generate(child, image, false).await?;
+        self.check(child, image, Some(row)).await?;
+        if let Some(unique) = self.find_duplicate(child, row, image, false, &mut Claims::new()).await? {
+            let place = [to_value(number), to_value(unique)];
+            return Err(self.refuse("refuse_cascaded_duplicate", parent, &place, &[parent_row, image]).await);
+        }
+        self.require_parents(child, image, Some(row), Some(&key.name)).await?;
+        Ok(image)
+    }
+}
