@@ -6,9 +6,11 @@ import random
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
+from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
@@ -103,6 +105,8 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
 def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -> None:
     by_rows = with_session(tmp_path / "rows", partial(run_random_script, seed))
     used = treat_writes_as_large(monkeypatch)
+    for name in ("require", "load") if seed % 2 else ():  # DuckDB then answers the lookups in batches.
+        monkeypatch.setattr(RowStore, name, AsyncMock(return_value=False))
     by_columns = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for rows, columns in zip(by_rows, by_columns, strict=True):
         assert columns == rows
