@@ -59,7 +59,7 @@ class RowBatch:
         for key, row in chain.from_iterable(map(stored.unapplied.list_images, changes)):
             if (old := self.rows.pop(key, None)) is not None:
                 del self.groups[self.search.normalize_row(old) or ()][key]
-                self.size_bytes -= _measure(old)
+                self.size_bytes -= measure_row(old)
             if row is not None:
                 self._add(key, row)
             if self.size_bytes > 2 * MAX_BYTES + len(self.groups) * _VALUE_BYTES:
@@ -70,7 +70,7 @@ class RowBatch:
     def _add(self, key: Key, row: Row) -> None:
         if (group := self.groups.get(self.search.normalize_row(row) or ())) is not None:
             group[key] = self.rows[key] = row
-            self.size_bytes += _measure(row)
+            self.size_bytes += measure_row(row)
 
     def _fetch(self, wanted: Mapping[Key, Row], cursor: duckdb.DuckDBPyConnection) -> None:
         table, values = self.search.table, list(wanted)
@@ -95,7 +95,8 @@ class RowBatch:
         finally:
             cursor.abort()
             cursor.unregister("aurora_wanted_rows")
-        self.groups.update({value: {} for number, value in enumerate(values) if number not in counts})
+        covered = [value for number, value in enumerate(values) if number not in counts or value in self.groups]
+        self.groups = {value: self.groups.get(value, {}) for value in covered}
         self.size_bytes += len(self.groups) * _VALUE_BYTES
 
     def _try_read(self, cursor: duckdb.DuckDBPyConnection, sql: str) -> bool:
@@ -122,5 +123,5 @@ def _choose(counts: Mapping[int, int], value_count: int, max_rows: int) -> tuple
     return chosen, value_count
 
 
-def _measure(row: Row) -> int:
+def measure_row(row: Row) -> int:
     return sum(map(sys.getsizeof, row), sys.getsizeof(row))

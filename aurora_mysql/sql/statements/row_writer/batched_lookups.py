@@ -97,7 +97,7 @@ class BatchedLookups:
             expected = level.expected[search.table.id, search.name]
             if expected.children is None:
                 assert expected.batch is not None and level.images is not None
-                rows = [group[key] for group in expected.batch.groups.values() for key in sorted(group)]
+                rows = await self._list_rows(expected.batch)
                 expected.children = self._describe_children(lookup, rows, level.images, lookup.positions)
             self._levels.append(expected.children)
         return found
@@ -158,10 +158,25 @@ class BatchedLookups:
             return None
         if (batch := await self._cover(await self._get_expected(level, search), search, value)) is None:
             return None
-        rows = list(batch.groups[value].values())
+        return await self._overlay(batch, value)
+
+    async def _list_rows(self, batch: RowBatch) -> list[Row]:
+        """Return the rows of a batch with the transaction's own, as far as they fit."""
+        rows, left_bytes = list[Row](), 2 * row_batch.MAX_BYTES
+        for value in batch.groups:
+            found = await self._overlay(batch, value) or ()
+            if (left_bytes := left_bytes - sum(map(row_batch.measure_row, found))) < 0:
+                break
+            rows += found
+            if self._time_slice.is_over():
+                await self._time_slice.yield_now()
+        return rows
+
+    async def _overlay(self, batch: RowBatch, value: Key) -> Sequence[Row] | None:
+        search, rows, own = batch.search, list(batch.groups[value].values()), self._tx.own_rows(batch.search.table)
         if search.is_key:
-            return rows
-        own = self._tx.own_rows(search.table)
+            is_written, row = own.find(value)
+            return list(filter(None, [row])) if is_written else rows
         return await own.try_overlay(rows, search.name, search.normalize_row, value, row_batch.MAX_ROWS_PER_VALUE)
 
     async def _cover(self, expected: _Expected, search: RowSearch, value: Key) -> RowBatch | None:
@@ -190,7 +205,7 @@ class BatchedLookups:
             search = RowSearch.of_unique(level.table, index)
             expected = await self._get_expected(level, search)
             if expected.values and (batch := await self._cover(expected, search, next(iter(expected.values)))):
-                rows += [row for group in batch.groups.values() for row in group.values()]
+                rows += await self._list_rows(batch)
         return rows
 
     async def _predict(self, level: Level, search: RowSearch) -> _Expected:

@@ -73,14 +73,13 @@ def test_writes_need_few_queries_and_agree_with_the_row_store(session, calls, mo
     monkeypatch.setattr(row_batch, "MAX_BYTES", max_bytes)
     stored = {name: name for name in "pcgt"}
     tested = {name: ("out_" if name in outside else "in_") + name for name in stored}
-    for number, sql in enumerate(SCHEMA + WRITES):
-        if number == 8 and max_bytes == 80_000:
+    for sql in SCHEMA + WRITES:
+        if sql == WRITES[4] and max_bytes == 80_000:
             query(session, "BEGIN")
         query(session, sql.format(**stored))
         calls.clear()
         query(session, sql.format(**tested))
-        # A value that recurs after its batch has been replaced is looked up alone.
-        assert len(calls) < (50 if max_bytes == 1 << 20 else 600), sql[:80]
+        assert len(calls) < 50, sql[:80]
         for name in stored if sql in WRITES else ():
             one, other = (sorted(query(session, f"SELECT * FROM {it}"), key=repr) for it in (name, tested[name]))
             assert one == other, sql[:80]
