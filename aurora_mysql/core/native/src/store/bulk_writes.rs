@@ -4,6 +4,9 @@ use std::time::{Duration, Instant};
 
 /// Bulk writes that are further apart belong to different series.
 const MAX_GAP: Duration = Duration::from_secs(60);
+/// The pause that ends a series grows with each so many of its rows, because a premature merge then costs more.
+const ROWS_PER_QUIET_TIME: usize = 1_000_000;
+const MAX_QUIET_TIMES: usize = 12;
 
 #[derive(Clone, Copy, Default)]
 pub struct BulkWrites {
@@ -33,10 +36,11 @@ impl BulkWrites {
         })
     }
 
-    /// Returns true after a pause that exceeds the usual ones by `quiet_time`. A time of zero needs no pause.
+    /// Returns true after a pause that exceeds the usual ones by a multiple of `quiet_time`. A time of zero needs no pause.
     ///
     /// Merging all partitions between the statements of a load would make its cost quadratic.
     pub fn have_ended(&self, quiet_time: Duration, now: Instant) -> bool {
+        let quiet_time = quiet_time * (self.rows / ROWS_PER_QUIET_TIME).clamp(1, MAX_QUIET_TIMES) as u32;
         self.last_time.is_none_or(|last| (now - last).saturating_sub(2 * self.gap) >= quiet_time)
     }
 }
@@ -53,5 +57,7 @@ mod tests {
         writes.announce(10, at(20));
         assert_eq!([15, 15, 1].map(|rows| writes.record_written(rows, at(20))), [Some(5), Some(0), None]);
         assert_eq!([45, 65].map(|now| writes.have_ended(Duration::from_secs(5), at(now))), [false, true]);
+        writes.announce(4 * ROWS_PER_QUIET_TIME, at(40));
+        assert_eq!([95, 100].map(|now| writes.have_ended(Duration::from_secs(5), at(now))), [false, true]);
     }
 }

@@ -16,7 +16,7 @@ const FAN_IN: usize = if cfg!(test) { 4 } else { 16 };
 /// If the merges fall this far behind, bulk writes insert into an existing partition.
 pub const MAX_PARTITIONS: usize = 4 * FAN_IN;
 /// A partition that is this many times as large as all others together takes their keys, instead of being rewritten.
-const MIN_DOMINANCE: usize = 8;
+const MIN_DOMINANCE: usize = if cfg!(test) { 8 } else { 16 };
 
 /// A table's number in the store, and the id of one of its indexes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
