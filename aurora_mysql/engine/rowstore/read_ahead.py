@@ -23,7 +23,7 @@ _CHECK_INTERVAL_S, _CHECKS = 1.0, 30
 #: Waiting for one page costs as much as reading this much in order.
 _BYTES_PER_WAIT = 128 << 10
 #: The file may take 1/N of the available memory, which other instances may share.
-_MEMORY_DIVISOR = 3
+_MEMORY_DIVISOR = 2
 #: The pause after a pass is this many times as long as the pass, in case the kernel keeps evicting the pages.
 _PAUSE_FACTOR = 10
 

@@ -7,11 +7,10 @@
 //! of redb holds no lock at that point but a shared one, which unwinding doesn't poison.
 
 use std::cell::Cell;
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::Arc;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{LazyLock, Mutex};
+use std::sync::{Arc, Condvar, LazyLock, Mutex};
 
 use super::file::EncryptedFile;
 use crate::error::{Error, Result};
@@ -37,6 +36,9 @@ pub struct MissedPages {
 
 type Fetch = (MissedPages, Box<dyn FnOnce() + Send>);
 
+static FETCHES: Mutex<VecDeque<Fetch>> = Mutex::new(VecDeque::new());
+static HAS_FETCHES: Condvar = Condvar::new();
+
 impl MissedPages {
     /// Waits until the kernel has cached the pages.
     pub fn fetch(&self) {
@@ -46,26 +48,30 @@ impl MissedPages {
 
     /// Has another thread fetch the pages and call `on_fetched`. Returns false if no thread can take them.
     pub fn try_start_fetch(self, on_fetched: impl FnOnce() + Send + 'static) -> bool {
-        static QUEUE: LazyLock<SyncSender<Fetch>> = LazyLock::new(start_fetch_threads);
-        QUEUE.try_send((self, Box::new(on_fetched))).is_ok()
+        static THREADS: LazyLock<usize> = LazyLock::new(start_fetch_threads);
+        let (has_threads, mut fetches) = (*THREADS > 0, FETCHES.lock().unwrap());
+        if !has_threads || fetches.len() >= MAX_QUEUED_FETCHES {
+            return false;
+        }
+        fetches.push_back((self, Box::new(on_fetched)));
+        drop(fetches);
+        HAS_FETCHES.notify_one();
+        true
     }
 }
 
-/// Starts as many of the threads as the system allows. Without any, the queue is disconnected.
-fn start_fetch_threads() -> SyncSender<Fetch> {
-    let (sender, receiver) = sync_channel::<Fetch>(MAX_QUEUED_FETCHES);
-    for receiver in std::iter::repeat_n(Arc::new(Mutex::new(receiver)), FETCH_THREADS) {
-        let serve = move || {
-            for (pages, on_fetched) in std::iter::from_fn(|| receiver.lock().unwrap().recv().ok()) {
-                pages.fetch();
-                on_fetched();
-            }
-        };
-        if std::thread::Builder::new().name("page-reader".into()).spawn(serve).is_err() {
-            break;
+/// Starts as many of the threads as the system allows, and returns their number.
+fn start_fetch_threads() -> usize {
+    fn serve() {
+        let take = || HAS_FETCHES.wait_while(FETCHES.lock().unwrap(), |all| all.is_empty()).unwrap().pop_front();
+        for (pages, on_fetched) in std::iter::from_fn(take) {
+            pages.fetch();
+            on_fetched();
         }
     }
-    sender
+    (0..FETCH_THREADS)
+        .take_while(|_| std::thread::Builder::new().name("page-reader".into()).spawn(serve).is_ok())
+        .count()
 }
 
 /// Runs `work`, and also returns the pages for which its last failed read would have had to wait.
