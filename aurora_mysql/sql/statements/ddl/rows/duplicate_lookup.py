@@ -11,10 +11,12 @@ import pyarrow as pa
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key, make_picker
+from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
+from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.sql.statements.ddl.rows.batches import to_values
 
 #: The event loop searches for this many values at a time.
@@ -22,12 +24,12 @@ _VALUES_PER_SEARCH = 64
 
 
 async def prove_unique(
-    engine: Engine, table: Table, names: Sequence[str], values: pa.Table, *, are_stored: bool
+    engine: Engine, ctx: Interruptible, table: Table, names: Sequence[str], values: pa.Table, *, are_stored: bool
 ) -> bool:
     """Return True if no two rows of `table` share one of `values` in the columns `names`.
 
     Unless the values `are_stored`, their rows are about to be inserted, and count too.
-    False means that they do, or that the row store can't tell.
+    False means that they do, or that the row store can't tell. Raises 1317.
     """
     stored, columns = engine.row_store.table(table.id), IndexColumns.of(table, names)
     if stored is None or columns is None or not stored.is_loaded:
@@ -37,12 +39,12 @@ async def prove_unique(
         return False
     for start in range(0, len(keys), _VALUES_PER_SEARCH):
         if stored.copy is not None:
-            await stored.copy.wait_until_idle()
+            await stored.copy.wait_until_idle(ctx)
         part = keys[start : start + _VALUES_PER_SEARCH]
         search = partial(_are_unique, stored, columns, part, len(part) if are_stored else 0)
         if not await read_cached(engine.executor, search):
             return False
-        await asyncio.sleep(0)
+        await TimeSlice(ctx).yield_now()
     return True
 
 

@@ -72,7 +72,7 @@ class HiddenTable:
         """Wait until the row store has the rows so far. A long backlog there would stop all clients' commits."""
         stored = None if self.table is None else self._engine.row_store.table(self.table.id)
         if stored is not None and stored.copy is not None:
-            await stored.copy.wait_until_idle()
+            await stored.copy.wait_until_idle(self._run.ctx)
 
     def attach_rows(self, new: Table) -> tuple[Table, list[str]]:
         """Return `new`, which has a new id, backed by this table's rows, and the applier's statements."""

@@ -129,7 +129,9 @@ class Validation:
         if names is None or any(part.length is not None for part in index.parts):
             return False
         values = converted.select([self._new.position[name.lower()] for name in index.columns])
-        return await prove_unique(self._run.engine, self._get_storage(), names, values, are_stored=are_stored)
+        return await prove_unique(
+            self._run.engine, self._run.ctx, self._get_storage(), names, values, are_stored=are_stored
+        )
 
     def _get_storage(self) -> Table:
         """Return the table that has the rows."""

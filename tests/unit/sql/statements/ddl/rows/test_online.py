@@ -10,7 +10,7 @@ import pytest
 
 from aurora_mysql.engine.rowstore.table_copy import TableCopy
 from aurora_mysql.errors import StorageError
-from aurora_mysql.sql.statements.ddl.rows import batches, online, pacing, rebuild
+from aurora_mysql.sql.statements.ddl.rows import batches, duplicate_lookup, online, pacing, rebuild
 from tests.support.cluster import wait_for
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.spilling import spill_early
@@ -367,6 +367,32 @@ def test_the_last_round_scans_the_table_only_for_a_duplicate(local, client, monk
         query(client, "COMMIT")
         assert alter.finish() == errno
     assert bool(scans) == bool(errno)
+
+
+@pytest.mark.parametrize("has_backlog", [False, True])
+def test_kill_ends_the_lookup_of_duplicates(local, client, monkeypatch, has_backlog):
+    create(client)
+    prove, search, searches = rebuild.Validation._prove_unique, duplicate_lookup._are_unique, []
+
+    async def prove_killed(work, *arguments):
+        loop, copy = asyncio.get_running_loop(), local.services.engine.row_store.table(work.old.id).copy
+        await copy.wait_until_idle()
+        with monkeypatch.context() as patch:
+            patch.setattr(copy, "_applying", loop.create_future() if has_backlog else None)
+            loop.call_soon(lambda: work._run.ctx.interrupt(whole_connection=False))
+            return await asyncio.wait_for(prove(work, *arguments), 10)
+
+    with PausedAlter(local, "ADD UNIQUE (u)") as alter:
+        monkeypatch.setattr(rebuild.Validation, "_prove_unique", prove_killed)
+        monkeypatch.setattr(duplicate_lookup, "_VALUES_PER_SEARCH", 1)
+        monkeypatch.setattr(duplicate_lookup, "_are_unique", lambda *given: searches.append(1) or search(*given))
+        query(client, "BEGIN")
+        query(client, "UPDATE t SET u = -u WHERE id < 20")
+        alter.resume()
+        wait_for_state(client, alter.connection, "Waiting for table metadata lock")
+        query(client, "COMMIT")
+        assert alter.finish() == 1317
+    assert len(searches) == (0 if has_backlog else 1)
 
 
 def test_an_ordered_copy_sorts_on_disk(client, monkeypatch):
