@@ -5,6 +5,7 @@ A reader that began only at the commit could be promoted without a unique index,
 
 from __future__ import annotations
 
+from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.redo.frames import PreparedIndexes
 
@@ -17,8 +18,16 @@ def list_prepared_indexes(store: RowStore) -> PreparedIndexes:
     ]
 
 
-def set_prepared_indexes(store: RowStore, wanted: PreparedIndexes) -> None:
-    """Prepare the `wanted` indexes of the loaded tables, and drop all other prepared ones."""
-    for table_id, indexes in ({table_id: () for table_id, _ in list_prepared_indexes(store)} | dict(wanted)).items():
+def set_prepared_indexes(engine: Engine, wanted: PreparedIndexes) -> None:
+    """Apply `wanted`, and keep it for the tables that are loaded later."""
+    engine.announced_indexes = wanted
+    apply_prepared_indexes(engine)
+
+
+def apply_prepared_indexes(engine: Engine) -> None:
+    """Prepare the announced indexes of the loaded tables, and drop all other prepared ones."""
+    store, wanted = engine.row_store, dict(engine.announced_indexes)
+    for table_id, indexes in ({table_id: () for table_id, _ in list_prepared_indexes(store)} | wanted).items():
         if (stored := store.table(table_id)) is not None:
-            store.prepare_indexes(stored.keys.table, indexes)
+            table = stored.keys.table  # It may be newer than the announcement.
+            store.prepare_indexes(table, [names for names in indexes if all(map(table.column, names))])

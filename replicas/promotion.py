@@ -97,7 +97,7 @@ async def promote(
         finally:
             if waiting is not None:
                 await waiting
-        set_prepared_indexes(engine.row_store, [])  # their statement has ended with the previous writer
+        set_prepared_indexes(engine, [])  # their statement has ended with the previous writer
         listener.connect(engine.become_writer(volume))
     except BaseException:
         # After a failure or cancellation, close the volume, or it would hold its copies and threads forever.

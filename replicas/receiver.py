@@ -37,7 +37,7 @@ from aurora_mysql.redo.frames import (
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.quorum.layout import Record
 from replicas.lag import LagMeter
-from replicas.prepared_indexes import set_prepared_indexes
+from replicas.prepared_indexes import apply_prepared_indexes, set_prepared_indexes
 from replicas.writer_sync import WriterSync
 
 log = logging.getLogger(__name__)
@@ -289,13 +289,15 @@ class Receiver:
                     now_us = time.time_ns() // 1000
                     self.lag.heartbeat(vdl, sent_us, now_us, engine.visible_lsn)
                     self._acknowledge(transport, self.lag.lag_ms(now_us))
+                    if engine.announced_indexes:  # their table may have been loaded since
+                        apply_prepared_indexes(engine)
                 elif kind == READ_VIEWS:
                     self.oldest_views = body
                 elif kind == STORED_TABLES:
                     self.knows_stored_tables = True
                     engine.row_store.warming.follow(body)
                 elif kind == PREPARED_INDEXES:
-                    set_prepared_indexes(engine.row_store, body)
+                    set_prepared_indexes(engine, body)
                 elif kind == PROGRESS:
                     self.progress = body
                 return None

@@ -12,7 +12,7 @@ from aurora_mysql.core._native import StoreError
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rowstore.warming import Activity
 from aurora_mysql.errors import StorageError
-from replicas.prepared_indexes import set_prepared_indexes
+from replicas.prepared_indexes import apply_prepared_indexes
 from replicas.receiver import Receiver
 from replicas.store_transfer import Peer, copy_store, describe_failure
 
@@ -75,7 +75,7 @@ class WarmUp:
                     await self._is_current.wait()
         await self._copy_from_peers(attempts)
         # The saved file may have indexes for an ALTER TABLE that never committed.
-        set_prepared_indexes(self._engine.row_store, [])
+        apply_prepared_indexes(self._engine)
 
     async def _copy_from_peers(self, attempts: dict[str, int]) -> None:
         while await self._needs_copy() and (peer := self._choose_peer(attempts)) is not None:

@@ -39,6 +39,7 @@ from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.frames import PreparedIndexes
 from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.util.threads import ThreadPool
@@ -103,6 +104,8 @@ class EngineState:
         self.throttle = Throttle()
         self.change_logs = ChangeLogs(directory, self.throttle)
         self.get_reader_pressure: Callable[[], float] = lambda: 0.0
+        #: The indexes that the followed writer has prepared for a running ALTER TABLE.
+        self.announced_indexes: PreparedIndexes = ()
         self._keys: dict[int, TableKeys] = {}
         self._layouts: dict[int, ArrowLayout] = {}
         self._log: CommitLog | None = None

@@ -11,6 +11,7 @@ import pytest
 from aurora_mysql.engine.rowstore import load_policy, pauses, save_schedule, store_file
 from aurora_mysql.engine.transaction import unique_values
 from replicas.prepared_indexes import list_prepared_indexes
+from replicas.warm_up import WarmUp
 from tests.support.engine_world import until
 from tests.support.redo_cluster import TABLE, Node, new_volume
 from tests.support.restartable import with_restartable
@@ -68,8 +69,17 @@ def test_a_reader_builds_the_writers_prepared_index_and_drops_it_when_promoted(t
         for prepared in ([(TABLE.id, [("v",)])], [], [(TABLE.id, [("v",)])]):
             writer.stream.list_prepared_indexes = prepared.copy
             await until(lambda expected=prepared: list_prepared_indexes(store) == expected)
+        store.table(TABLE.id).unload()
+        assert await store.require(store.table(TABLE.id))
+        await until(lambda: list_prepared_indexes(store) == prepared)
         await writer.crash()
+        warm_up = WarmUp(reader.engine, "", 0)
+        warm_up.mark_current()
+        await warm_up._fill()
+        assert list_prepared_indexes(store) == prepared
         await reader.promote()
+        assert list_prepared_indexes(store) == []
+        await warm_up._fill()
         assert list_prepared_indexes(store) == []
         await reader.crash()
 
