@@ -24,6 +24,7 @@ class PreparedTransaction:
     Attributes:
         changes: the rows that XA COMMIT logs, unless they are in `piece_count` pieces.
         is_in_flight: the commit that prepares or ends the transaction is not decided yet.
+        shares_locks: replication has prepared this large transaction, and doesn't wait for its locks.
         weight, size_bytes: the number of its stored rows and locks, and their size before compression.
     """
 
@@ -35,7 +36,7 @@ class PreparedTransaction:
         handle.change_session(session.session_id)
         self.xid, self.transaction = xid, Transaction(engine, session, handle)
         self.changes: Sequence[TableChange] = ()
-        self.is_in_flight = False
+        self.is_in_flight = self.shares_locks = False
         self.weight = self.size_bytes = self.piece_count = 0
 
     async def restore(self, state: PreparedState) -> None:
@@ -43,6 +44,7 @@ class PreparedTransaction:
         tx = self.transaction
         engine, time_slice = tx.engine, TimeSlice(tx.ctx)
         self.changes, self.piece_count = self.select_applicable(state.changes), state.piece_count
+        self.shares_locks = state.shares_locks
         for table_id, key in state.hidden_keys:
             if (table := engine.catalog.tables_by_id.get(table_id)) is not None:
                 engine.auto_increment.reserve_hidden_key(table, key)

@@ -44,6 +44,8 @@ class PreparedState:
     piece_count: int = 0
     #: The ids of its tables with hidden keys, each with a key that is above those of its new rows.
     hidden_keys: Sequence[tuple[int, int]] = ()
+    #: Replication has prepared this large transaction, and doesn't wait for its locks.
+    shares_locks: bool = False
 
 
 def define_xa_table(table_id: int) -> Table:
@@ -73,7 +75,8 @@ def encode_state(state: PreparedState, pause: Callable[[], None]) -> tuple[bytes
     for start in range(0, len(state.locks), _LOCKS_PER_STEP):
         pause()
         locks.append(msgpack.packb(state.locks[start : start + _LOCKS_PER_STEP], default=_pack_key_value))
-    large = (state.piece_count, state.hidden_keys) if state.piece_count else ()
+    is_large = state.piece_count or state.shares_locks
+    large = (state.piece_count, state.hidden_keys, state.shares_locks) if is_large else ()
     fields = (_FORMAT if large else _INLINE_FORMAT, record, locks, *large)
     return msgpack.packb(fields), size_bytes + sum(map(len, locks))
 

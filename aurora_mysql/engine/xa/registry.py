@@ -11,13 +11,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Sequence, Set
 from contextlib import asynccontextmanager
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.locks.report import list_held
+from aurora_mysql.engine.rows.own_rows import reporting_spill_errors
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import spill_rows
@@ -42,8 +44,8 @@ from aurora_mysql.engine.xa.record import (
     encode_state,
 )
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
-from aurora_mysql.redo.spilled_changes import measure_change
+from aurora_mysql.redo.record import Commit, KeyValues, Row, RowsBefore, TableChange
+from aurora_mysql.redo.spilled_changes import load_change, measure_change
 from aurora_mysql.util.gil import yield_gil
 
 log = logging.getLogger(__name__)
@@ -93,7 +95,38 @@ class XaRegistry:
         prepared = self._prepared.get(xid.key)
         return prepared is not None and prepared.xid == xid
 
-    async def prepare(self, ctx: ClientSession, transaction: Transaction, xid: Xid) -> list[TableChange]:
+    def share_locks(self, applier: ClientSession | None) -> None:
+        """Move the locks of the large replicated transactions to the session of `applier`, or with None move them back.
+
+        They may cover whole tables, and the applier would wait for an XA COMMIT that only it can apply. A session never
+        waits for its own locks, and the source has ruled out conflicts between rows.
+        """
+        for prepared in self._prepared.values():
+            if prepared.shares_locks:
+                prepared.transaction.handle.change_session((applier or prepared.transaction.ctx).session_id)
+
+    async def find_changed_keys(self, ctx: ClientSession, table: Table, keys: Set[KeyValues]) -> set[KeyValues]:
+        """Return those of `keys` whose rows a prepared transaction has changed. Raises 1114, 1030, 1194 or 1317."""
+        found, pick_key = set[KeyValues](), self._engine.keys_of(table).key_values
+
+        def search(change: TableChange) -> None:
+            loaded = load_change(change)
+            found.update(key for key in (*loaded.deletes, *map(pick_key, loaded.upserts)) if key in keys)
+
+        for prepared in list(self._prepared.values()):
+            if self._engine.locks.get_mode(prepared.transaction.owner, ("t", table.id)) not in ("IX", "X"):
+                continue
+            # The pieces of a local transaction may vanish at any time, and its locks protect its rows.
+            for change in await self._read_changes(prepared) if prepared.shares_locks else prepared.changes:
+                if change.table_id == table.id:
+                    with reporting_spill_errors():
+                        await asyncio.to_thread(search, change)
+                    await TimeSlice(ctx).yield_now()
+        return found
+
+    async def prepare(
+        self, ctx: ClientSession, transaction: Transaction, xid: Xid, *, is_replicated: bool = False
+    ) -> list[TableChange]:
         """Make `transaction` durable but not visible, and return its changes of temporary tables. The `XA_TABLES`
         must exist.
 
@@ -106,10 +139,10 @@ class XaRegistry:
             await transaction.use_table(table)
             await self._wait_until_writable(ctx)
             changes, temporary = await transaction.freeze()
-            pieces: list[TableChange] = []
-            if (encoded := await self._try_encode_inline(transaction, changes)) is None:
-                pieces = await build_pieces(transaction, xid, changes)
-                encoded = await _encode_large(transaction, changes, pieces)
+            pieces, shares_locks = list[TableChange](), False
+            if (encoded := await self._try_encode_inline(transaction, changes, is_replicated)) is None:
+                pieces, shares_locks = await build_pieces(transaction, xid, changes), is_replicated
+                encoded = await _encode_large(transaction, changes, pieces, is_replicated)
                 await self._wait_until_writable(ctx)
             if len(self._prepared) >= MAX_PREPARED:
                 raise _limit_error(f"{MAX_PREPARED} transactions are prepared already")
@@ -119,6 +152,7 @@ class XaRegistry:
         prepared = self._prepared[xid.key] = PreparedTransaction(engine, xid, NoSession(), transaction.handle)
         data, prepared.size_bytes, prepared.weight = encoded
         prepared.changes, prepared.piece_count = () if pieces else changes, _count_pieces(pieces)
+        prepared.shares_locks = shares_locks
         row = TableChange(table.id, [(xid.key, xid.format_id, data)], (), RowsBefore())
         # The next writer must not hand out the AUTO_INCREMENT values of the prepared rows.
         counters = engine.auto_increment.unlogged_counters([change.table_id for change in changes])
@@ -126,13 +160,15 @@ class XaRegistry:
         return temporary
 
     async def _try_encode_inline(
-        self, transaction: Transaction, changes: Sequence[TableChange]
+        self, transaction: Transaction, changes: Sequence[TableChange], is_replicated: bool
     ) -> tuple[bytes, int, int] | None:
         """Return the state with all rows and locks, its raw size and its weight, or None for a large transaction."""
         rows = transaction.handle.rows_written
         if not self._fits_inline(rows, sum(map(measure_change, changes)) // _MAX_SHRINKAGE):
             return None
         locks = await _list_stored_locks(transaction, _STORED_LOCKS)
+        if is_replicated and any(resource[0] == "t" and mode in ("S", "X") for resource, mode in locks):
+            return None  # Only the state of a large transaction records that it shares its locks.
         data, size_bytes = await asyncio.to_thread(encode_state, PreparedState(changes, locks), yield_gil)
         return (data, size_bytes, rows + len(locks)) if self._fits_inline(rows + len(locks), size_bytes) else None
 
@@ -173,10 +209,11 @@ class XaRegistry:
         """Return the changes that delete a transaction's pieces, and with `commit` write its rows."""
         engine, xid, count = self._engine, prepared.xid, prepared.piece_count
         removal = await build_removal(engine.catalog.tables[PIECES_TABLE_KEY], xid, count, engine.directory)
-        if not commit:
-            return removal
+        return await self._read_changes(prepared) + removal if commit else removal
+
+    async def _read_changes(self, prepared: PreparedTransaction) -> list[TableChange]:
         async with self._begin_reading() as reading:
-            return prepared.select_applicable(await read_pieces(reading, xid, count)) + removal
+            return prepared.select_applicable(await read_pieces(reading, prepared.xid, prepared.piece_count))
 
     async def _wait_until_writable(self, ctx: ClientSession) -> None:
         engine = self._engine
@@ -250,7 +287,7 @@ def _count_pieces(pieces: Sequence[TableChange]) -> int:
 
 
 async def _encode_large(
-    transaction: Transaction, changes: Sequence[TableChange], pieces: Sequence[TableChange]
+    transaction: Transaction, changes: Sequence[TableChange], pieces: Sequence[TableChange], is_replicated: bool
 ) -> tuple[bytes, int, int]:
     """Return the state of a transaction whose `changes` are in `pieces`, its raw size and its weight."""
     engine, held = transaction.engine, await _list_stored_locks(transaction, ("t", "m"))
@@ -260,7 +297,8 @@ async def _encode_large(
     tables = [engine.catalog.tables_by_id[table_id] for table_id in {change.table_id for change in changes}]
     keyless = [table for table in tables if engine.keys_of(table).has_hidden_key]
     hidden_keys = [(table.id, engine.auto_increment.next_hidden_key(table)) for table in keyless]
-    return *encode_state(PreparedState((), locks, _count_pieces(pieces), hidden_keys), lambda: None), len(locks)
+    state = PreparedState((), locks, _count_pieces(pieces), hidden_keys, is_replicated)
+    return *encode_state(state, lambda: None), len(locks)
 
 
 async def _list_stored_locks(transaction: Transaction, kinds: Sequence[str]) -> list[HeldLock]:

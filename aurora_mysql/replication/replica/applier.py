@@ -58,6 +58,7 @@ class Applier:
         self._time_slice = TimeSlice(ctx)
         self.current: Part | None = None
         ctx.replace_variables(_ROW_VARIABLES)
+        self._engine.xa.share_locks(ctx)
 
     def open_table(self, name: TableName) -> Table | Literal[False] | None:
         """Answer a `TableRequest`."""
@@ -170,7 +171,8 @@ class Applier:
             await self._save(replace(self._store.state.position, unfinished=part.name, prepared_xid=stored_xid))
             for key, define in XA_TABLES.items():
                 await self._engine.create_internal_table(self._ctx, key, define)
-            await registry.prepare(self._ctx, tx, xid)
+            await registry.prepare(self._ctx, tx, xid, is_replicated=True)
+            registry.share_locks(self._ctx)
         finally:
             registry.detach(xid)
 
@@ -191,6 +193,7 @@ class Applier:
         ctx, filters, variables = self._ctx, self._store.state.filters, build_variables(event)
         sql = decode_sql(event, variables["character_set_client"])
         try:
+            self._engine.xa.share_locks(None)  # A schema change could lose the rows of a prepared transaction.
             ctx.replace_variables({**variables, "transaction_read_only": False})
             ctx.database = rewrite_database(filters, event.database)
             mode, catalog = ctx.settings.sql_mode, self._engine.catalog
@@ -205,6 +208,7 @@ class Applier:
         finally:
             ctx.replace_variables(_ROW_VARIABLES)
             ctx.schema_changes = ()
+            self._engine.xa.share_locks(ctx)
 
     async def _run_statements(self, part: Part, statements: Sequence[Statement]) -> None:
         position, self._has_defined_table = self._store.state.position, True

@@ -11,6 +11,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.locking import get_for_update, get_last_lsn, lock_keys
 from aurora_mysql.engine.transaction.prefetching import fetch_candidates
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.redo.record import Row
 
 
@@ -26,10 +27,11 @@ class RowSearch:
         table: Table,
         positions: tuple[int, ...],
         time_slice: TimeSlice,
+        xa: XaRegistry,
         *,
         is_signed: bool,
     ) -> None:
-        self._is_signed = is_signed
+        self._xa, self._is_signed = xa, is_signed
         self._tx, self._table, self._positions, self._time_slice = tx, table, positions, time_slice
         self._keys = tx.engine.keys_of(table)
         self._pick = make_picker(positions)
@@ -59,6 +61,16 @@ class RowSearch:
                 self._committed[values].append(row)
             if self._time_slice.is_over():
                 await self._time_slice.yield_now()
+        if self._xa.prepared_count:
+            await self._defer_prepared_rows([self._committed[values] for values in new])
+
+    async def _defer_prepared_rows(self, groups: list[list[Row]]) -> None:
+        """Among equal rows, use those last that a prepared XA transaction has changed, since the source took others."""
+        pick_key = self._keys.key_values
+        if keys := {pick_key(row) for rows in groups if len(rows) > 1 for row in rows}:
+            changed = await self._xa.find_changed_keys(self._tx.ctx, self._table, keys)
+            for rows in groups:
+                rows.sort(key=lambda row: pick_key(row) not in changed)
 
     async def lock_row(self, image: Row) -> Row | None:
         """Return one row with the values of `image`, locked. The caller must update or delete it."""

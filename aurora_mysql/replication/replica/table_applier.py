@@ -101,7 +101,9 @@ class TableApplier:
             raise mysql_error(1032, f"{table.database}.{table.name}")
         key = (table.id, positions, is_signed)
         if key not in self._searches:
-            self._searches[key] = RowSearch(tx, table, positions, TimeSlice(self._ctx), is_signed=is_signed)
+            self._searches[key] = RowSearch(
+                tx, table, positions, TimeSlice(self._ctx), self._engine.xa, is_signed=is_signed
+            )
         return self._searches[key]
 
     async def apply(self, tx: Transaction, before: Row | None, after: Row | None) -> None:

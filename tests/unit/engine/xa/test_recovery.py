@@ -12,11 +12,19 @@ import pytest
 
 from aurora_mysql.backup.backtrack import Backtrack
 from aurora_mysql.backup.history import BackupHistory
+from aurora_mysql.binlog.events import Header, Query, XaId
+from aurora_mysql.binlog.query_settings import QuerySettings
+from aurora_mysql.binlog.row_reader import MISSING
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, Grant, User
 from aurora_mysql.engine.rows import own_rows
+from aurora_mysql.engine.transaction import large_writes
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.xa import pieces, registry
-from aurora_mysql.errors import StorageError
+from aurora_mysql.errors import MySQLError, StorageError
+from aurora_mysql.replication.replica.applier import Applier
+from aurora_mysql.replication.replica.messages import Part, RowChanges
+from aurora_mysql.replication.replica.state_table import StateTable
+from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -166,6 +174,92 @@ def test_a_spilled_transaction_is_prepared_in_pieces(tmp_path: Path, monkeypatch
             expected = [(1, "new"), *((n, f"row {n}") for n in range(2, 301))]
             assert await sql.answer("admin", "SELECT * FROM d.t ORDER BY id") == expected
             assert await sql.answer("admin", "SELECT n FROM d.keyless ORDER BY n") == [(1,), (2,)]
+            assert await count_pieces(sql) == 0 == len(sql.engine.locks)
+        finally:
+            await node.crash()
+
+    run(main)
+
+
+class Replica:
+    """Applies transactions as a channel does. A wait for a lock ends with error 1317."""
+
+    def __init__(self, sql: Accounts) -> None:
+        self._engine, self._ctx, self._store = sql.engine, SessionContext(99, INTERNAL_USER), StateTable(sql.engine)
+        self._applier = Applier(sql.executor, self._ctx, self._store)
+
+    async def apply(self, *steps: Any) -> None:
+        await self._store.load(self._ctx)
+        offset = self._store.state.position.offset
+        for step in steps:
+            if isinstance(step, RowChanges):
+                self._applier.open_table(step.table)
+            part = Part("log.000001", offset, offset + 1 if step is steps[-1] else 0, time_s=1, steps=[step])
+            task = asyncio.create_task(self._applier.apply([part]))
+            while not task.done():
+                if self._engine.locks.statistics.waiting:
+                    self._ctx.interrupt(whole_connection=False)
+                await asyncio.wait([task], timeout=0.002)
+            if task.exception():
+                self._ctx.kill_query = False
+                await self._applier.roll_back()
+            await task
+
+    async def run(self, statement: str) -> None:
+        await self.apply(Query(Header(1, 2, 1, 0, 0, 0), "d", statement.encode(), QuerySettings(), 1, 0))
+
+
+def change(table: str, before: Any, after: Any) -> RowChanges:
+    return RowChanges(("d", table), [(before, after)], True)
+
+
+@pytest.mark.parametrize(
+    ("size", "restarts"), [("large", True), ("escalated", False), ("escalated", True), ("small", False)]
+)
+def test_replication_passes_its_own_prepared_transactions(tmp_path: Path, monkeypatch, size, restarts) -> None:
+    monkeypatch.setattr(large_writes, "_ESCALATION_WAIT_S", 0)
+    if size == "large":
+        monkeypatch.setattr(registry, "MAX_STATE_BYTES", 1)
+
+    async def main() -> None:
+        new_volume(tmp_path)
+        node = await Node(tmp_path, "instance-1").open()
+        try:
+            sql = await promote_with_sql(node)
+            await succeed(
+                sql,
+                "CREATE DATABASE d",
+                "CREATE TABLE d.parent (id INT PRIMARY KEY)",
+                "CREATE TABLE d.t (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES d.parent (id))",
+                "CREATE TABLE d.keyless (n INT)",
+                "CREATE TABLE d.own (id INT PRIMARY KEY)",
+                "INSERT INTO d.parent VALUES (1)",
+                "INSERT INTO d.keyless VALUES (7), (7), (7)",
+            )
+            await prepare(sql, "local", "INSERT INTO d.own VALUES (1)")
+            if size == "escalated":
+                monkeypatch.setattr(large_writes, "ESCALATION_LOCKS", 1)
+            replica = Replica(sql)
+            for name, ids, after in ((b"x", (1, 2), None), (b"y", (3, 4), (8, MISSING))):
+                inserts = [change("t", None, (n, 1)) for n in ids]
+                await replica.apply(*inserts, change("keyless", (7, MISSING), after), XaId(1, name, b""))
+            if restarts:
+                await node.crash()
+                node = await Node(tmp_path, "instance-1").open()
+                sql = await promote_with_sql(node)
+                replica = Replica(sql)
+            await replica.apply(change("parent", None, (2,)), change("t", None, (5, 2)))
+            with pytest.raises(MySQLError, match="interrupted"):
+                await replica.apply(change("own", None, (1,)))
+            with pytest.raises(MySQLError, match="interrupted"):
+                await replica.run("DROP TABLE keyless")
+            await replica.apply(change("keyless", (7, MISSING), (9, MISSING)))
+            await replica.run("XA COMMIT 'x'")
+            assert await has_to_wait(sql, "INSERT INTO d.t VALUES (4, 1)")
+            await replica.run("XA COMMIT 'y'")
+            await succeed(sql, "XA COMMIT 'local'")
+            assert await sql.answer("admin", "SELECT id FROM d.t ORDER BY id") == [(n,) for n in range(1, 6)]
+            assert await sql.answer("admin", "SELECT n FROM d.keyless ORDER BY n") == [(8,), (9,)]
             assert await count_pieces(sql) == 0 == len(sql.engine.locks)
         finally:
             await node.crash()
