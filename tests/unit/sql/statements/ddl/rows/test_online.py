@@ -372,7 +372,7 @@ def test_the_last_round_scans_the_table_only_for_a_duplicate(local, client, monk
 @pytest.mark.parametrize("has_backlog", [False, True])
 def test_kill_ends_the_lookup_of_duplicates(local, client, monkeypatch, has_backlog):
     create(client)
-    prove, search, searches = rebuild.Validation._prove_unique, duplicate_lookup._are_unique, []
+    prove, search, searches, lookups = rebuild.Validation._prove_unique, duplicate_lookup._are_unique, [], []
 
     async def prove_killed(work, *arguments):
         loop, copy = asyncio.get_running_loop(), local.services.engine.row_store.table(work.old.id).copy
@@ -380,7 +380,8 @@ def test_kill_ends_the_lookup_of_duplicates(local, client, monkeypatch, has_back
         with monkeypatch.context() as patch:
             patch.setattr(copy, "_applying", loop.create_future() if has_backlog else None)
             loop.call_soon(lambda: work._run.ctx.interrupt(whole_connection=False))
-            return await asyncio.wait_for(prove(work, *arguments), 10)
+            lookups.append(asyncio.create_task(prove(work, *arguments)))
+            return await asyncio.wait_for(lookups[-1], 10)
 
     with PausedAlter(local, "ADD UNIQUE (u)") as alter:
         monkeypatch.setattr(rebuild.Validation, "_prove_unique", prove_killed)
@@ -392,6 +393,7 @@ def test_kill_ends_the_lookup_of_duplicates(local, client, monkeypatch, has_back
         wait_for_state(client, alter.connection, "Waiting for table metadata lock")
         query(client, "COMMIT")
         assert alter.finish() == 1317
+    assert [lookup.cancelled() for lookup in lookups] == [False]
     assert len(searches) == (0 if has_backlog else 1)
 
 
