@@ -496,9 +496,7 @@ class Store:
         """Return the volume and the tables of the last save."""
     def open_table(self, saved: SavedTable, schema: _Schema) -> Table: ...
     def finish_opening(self) -> None:
-        """Delete the unused trees of the opened tables."""
-    def delete_orphans(self) -> int:
-        """Delete the trees of all tables that were not opened, which reads their pages. Return their number."""
+        """Delete all saved tables that were not opened."""
     def create_table(self, schema: _Schema) -> Table: ...
     def get_position(self) -> tuple[int, int]:
         """Return the LSN and the time of the newest commit that the store may have rows of."""

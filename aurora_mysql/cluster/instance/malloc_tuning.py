@@ -101,14 +101,14 @@ def _read_resident_bytes(statm: BinaryIO) -> int:
 
 async def adapt_to_workload(total_bytes: int) -> None:
     """Adapt the malloc settings to the workload until cancelled. `total_bytes` is `memory_bytes`, or 0."""
-    detector, last_mode, changed_s, took_s = BulkDetector(), (False, False), time.monotonic(), 0.0
+    detector, was_bulk, changed_s, took_s = BulkDetector(), False, time.monotonic(), 0.0
     with Path("/proc/self/statm").open("rb", buffering=0) as statm:
         while True:
             now_s = time.monotonic()
             detector.update(now_s, resource.getrusage(resource.RUSAGE_SELF).ru_minflt)
             is_over = bool(total_bytes) and _read_resident_bytes(statm) > total_bytes
-            mode = detector.is_bulk, is_over
+            is_bulk = detector.is_bulk
             interval_s, share = (_URGENT_TRIM_S, _URGENT_TRIM_SHARE) if is_over else (_TRIM_S, _TRIM_SHARE)
-            if mode != last_mode or now_s > changed_s + max(interval_s, took_s / share):
-                last_mode, changed_s, took_s = mode, now_s, await asyncio.to_thread(set_bulk_mode, *mode)
+            if is_bulk != was_bulk or now_s > changed_s + max(interval_s, took_s / share):
+                was_bulk, changed_s, took_s = is_bulk, now_s, await asyncio.to_thread(set_bulk_mode, is_bulk, is_over)
             await asyncio.sleep(_POLL_S)

@@ -1,4 +1,7 @@
-"""Merges the partitions that bulk writes have added to the store's trees (`core/native/src/store/partitions.rs`)."""
+"""Merges the partitions that bulk writes have added to the store's trees (`core/native/src/store/partitions.rs`).
+
+The same steps free the pages of large dropped trees.
+"""
 
 from __future__ import annotations
 

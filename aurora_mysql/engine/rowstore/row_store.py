@@ -174,7 +174,6 @@ class RowStore:
             copies = await catch_up.run(lambda: self.changes.schema_lsn >= self._installed_schema_lsn)
             for copy in copies:
                 self._adopt(copy)
-            self._workers.start(self.saver.delete_orphans(store))
             log.info(
                 "the row store has caught up after %.1f s, with %d tables", time.monotonic() - began_s, len(copies)
             )

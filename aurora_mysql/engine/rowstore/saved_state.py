@@ -208,14 +208,6 @@ class Saver:
         if hold.end_reason:
             raise StorageError(hold.end_reason)
 
-    async def delete_orphans(self, store: Store) -> None:
-        """Free the pages of the dropped and half-loaded tables in a saved state. A start would wait long for this."""
-        try:
-            if count := await self._workers.run(store.delete_orphans):
-                log.info("the row store has deleted %d trees that no table uses", count)
-        except StoreError as error:
-            self._file.on_failure(store, error)
-
     async def save_for_shutdown(self) -> None:
         """Save at the disk's full speed, because the next process is waiting."""
         self._spares_disk = False

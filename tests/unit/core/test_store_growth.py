@@ -106,3 +106,28 @@ for lsn, thread in enumerate([ThreadPoolExecutor(1) for _ in range(14)], 1):
 def test_idle_threads_do_not_keep_the_memory_of_evicted_pages():
     sizes_mib = subprocess.check_output([sys.executable, "-c", FILL_CACHE_IN_TURN], cwd=Path(__file__).parents[3]).split()
     assert int(sizes_mib[-1]) - int(sizes_mib[5]) < 80, sizes_mib
+
+
+def test_a_large_dropped_table_is_freed_in_steps_that_continue_after_a_restart(file, store):
+    def fill(store):
+        table = store.create_table((["int", "text"], 2, [], [[(0, None)]], []))
+        table.finish_load(0)
+        table.apply((), [(number, "x" * 3900) for number in range(20_000)], 1, 1)
+        store.flush(1)
+        return table
+
+    table = fill(store)
+    size, pages = measure_row_bytes(store, file), store.pages_read
+    table.drop()
+    store.flush(1)
+    assert store.pages_read - pages < 100 and store.merge(0) and store.pages_read - pages < 10_000
+    store.save("volume", [], False)
+    store.close()
+    store = Store(file, b"", 16 << 20, 1 << 30)
+    store.read_saved()
+    store.finish_opening()
+    assert store.pages_read < 200 and store.unmerged_partitions == 1
+    while store.merge(0):
+        store.save("volume", [], False)
+    fill(store)
+    assert not store.unmerged_partitions and measure_row_bytes(store, file) < 1.6 * size

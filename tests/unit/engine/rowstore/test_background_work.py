@@ -102,23 +102,3 @@ def test_a_new_writer_checks_a_large_tables_counter_without_a_scan(tmp_path, mon
         assert await instance.fetch("SELECT id FROM t ORDER BY id") == [(-9,), (3,), (70,), (71,)]
 
     with_restartable(tmp_path, work)
-
-
-def test_a_dropped_tables_pages_are_freed_only_after_the_catch_up(tmp_path, monkeypatch, caplog):
-    caplog.set_level("INFO")
-    monkeypatch.setattr(store_file, "_FLUSH_INTERVAL_S", 3600)
-
-    async def work(instance):
-        for name in "tu":
-            await instance.run(f"CREATE TABLE {name} (id INT PRIMARY KEY)", f"INSERT INTO {name} VALUES (1)")
-            await instance.load(name)
-        file = instance.engine.row_store.file
-        file.flush(file.store, store_file.NEWEST)
-        await instance.run("DROP TABLE u")
-        await instance.save()
-        await instance.restart()
-        assert caplog.text.index("has caught up") < caplog.text.index("has deleted 1 trees")
-        assert instance.engine.row_store.file.store.delete_orphans() == 0
-        await instance.assert_stored()
-
-    with_restartable(tmp_path, work)

@@ -125,10 +125,6 @@ impl Store {
         Ok(py.detach(|| self.0.finish_opening())?)
     }
 
-    fn delete_orphans(&self, py: Python) -> PyResult<usize> {
-        Ok(py.detach(|| self.0.delete_orphans())?)
-    }
-
     fn create_table(&self, layout: Layout) -> PyResult<Table> {
         Ok(Table { table: self.0.create_table(parse_schema(layout)?)?, store: self.0.clone() })
     }

@@ -135,7 +135,6 @@ impl Process {
         let model = saved.iter().find(|model| tables[0].note == model.lsn.to_le_bytes()).expect("the state was saved");
         let table = store.open_table(&tables[0], make_schema(model.numbers))?;
         store.finish_opening()?;
-        store.delete_orphans()?;
         Ok(Self { store, table, model: model.clone(), horizon_lsn: Lsn(0) })
     }
 

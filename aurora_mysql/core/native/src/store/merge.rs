@@ -9,7 +9,7 @@ use redb::{ReadableTable, ReadableTableMetadata};
 use super::Store;
 use super::bulk_writes::BulkWrites;
 use super::entry_buffer::EntryBuffer;
-use super::partitions::{Partition, TreeId, plan_merge};
+use super::partitions::{DROPPED, Partition, TreeId, plan_merge};
 use super::trees::EVERYTHING;
 use super::writer::{Writer, add_to_filter, insert_missing, insert_with_room};
 use crate::error::{Error, Result};
@@ -24,7 +24,7 @@ const KEYS_PER_SEARCH: usize = 32;
 const FILTERED_KEYS_PER_STEP: usize = if cfg!(test) { 10 } else { 20_000 };
 
 impl Store {
-    /// Returns the number of partitions that merges will remove.
+    /// Returns the number of partitions that `merge` will remove, including those of dropped trees.
     pub fn count_unmerged(&self) -> usize {
         self.get_snapshot().partitions.0.values().map(|list| list.len() - 1).sum()
     }
@@ -80,12 +80,16 @@ impl Store {
         self.add_filters(quiet_time)?;
         let _writing = self.write_lock.lock();
         let (mut writer, mut merges) = (self.begin_write()?, Vec::new());
-        for (&id, _) in writer.partitions.clone().0.iter().filter(|(_, list)| list.len() > 1) {
+        for (&id, _) in writer.partitions.clone().0.iter().filter(|(id, list)| list.len() > 1 && **id != DROPPED) {
             let is_quiet = self.get_bulk_writes(id).have_ended(quiet_time, Instant::now());
             merges.extend(schedule_merges(&mut writer, id, is_quiet)?.map(|(keys, target)| (keys, id, target)));
         }
-        let Some((keys, id, target)) = merges.into_iter().min() else { return Ok(false) };
-        self.move_keys(&mut writer, id, target, keys)?;
+        let has_freed = writer.free_dropped()?;
+        match merges.into_iter().min() {
+            Some((keys, id, target)) => self.move_keys(&mut writer, id, target, keys)?,
+            None if has_freed => {}
+            None => return Ok(false),
+        }
         self.publish(writer)?;
         Ok(true)
     }

@@ -12,6 +12,7 @@ pub mod cipher;
 mod crash_test;
 pub mod definition;
 pub mod disk;
+mod dropped;
 pub mod entry_buffer;
 mod entry_codec;
 mod estimates;
@@ -49,7 +50,7 @@ use definition::{Definition, History};
 use disk::Disk;
 use file::{Backend, EncryptedFile};
 use memtable::{Memtable, Version};
-use partitions::Partitions;
+use partitions::{DROPPED, Partitions};
 use record::{Record, Schema, Write};
 use save::Position;
 pub use table::Table;
@@ -89,7 +90,7 @@ impl Store {
             .create_with_backend(Backend(file.clone()))?;
         let mut snapshot = Snapshot::new(database.begin_read()?, Partitions::default());
         let trees = snapshot.list_trees()?;
-        let next_table_id = trees.iter().map(|(tree, _)| tree.0 + 1).max().unwrap_or(0);
+        let next_table_id = trees.iter().filter(|it| it.0 != DROPPED).map(|(tree, _)| tree.0 + 1).max().unwrap_or(0);
         snapshot.partitions = Partitions::from_names(trees);
         Ok(Self {
             snapshot: RwLock::new(snapshot.into()),
@@ -159,7 +160,8 @@ impl Store {
     fn begin_write(&self) -> Result<Writer> {
         let (mut transaction, partitions) = (self.database.begin_write()?, self.get_snapshot().partitions.clone());
         transaction.set_durability(Durability::None)?;
-        Ok(Writer { transaction, partitions, filter_limit_bytes: self.filter_limit_bytes })
+        let file_bytes = self.file.size_bytes.load(SeqCst);
+        Ok(Writer { transaction, partitions, filter_limit_bytes: self.filter_limit_bytes, file_bytes })
     }
 
     fn publish(&self, writer: Writer) -> Result<()> {

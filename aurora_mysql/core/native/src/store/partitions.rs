@@ -22,6 +22,9 @@ const MIN_DOMINANCE: usize = if cfg!(test) { 8 } else { 16 };
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TreeId(pub u64, pub IndexId);
 
+/// The partitions of this tree wait to be freed (`dropped.rs`), except for the first, which never has a B-tree.
+pub const DROPPED: TreeId = TreeId(u64::MAX, 1);
+
 impl TreeId {
     pub fn name(self, partition: u64) -> String {
         format!("{}.{}.{partition}", self.0, self.1)
@@ -60,7 +63,7 @@ pub struct Partitions(pub Arc<BTreeMap<TreeId, Vec<Partition>>>);
 impl Partitions {
     pub fn from_names(names: Vec<(TreeId, u64)>) -> Self {
         let mut all = BTreeMap::<_, Vec<_>>::new();
-        for (id, number) in names {
+        for (id, number) in [(DROPPED, 0)].into_iter().chain(names) {
             all.entry(id).or_default().push(Partition { number, ..Partition::default() });
         }
         all.retain(|_, list| list.iter().any(|partition| partition.number > 0));

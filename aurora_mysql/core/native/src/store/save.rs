@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::definition::{Definition, History};
 use super::file::EncryptedFile;
-use super::partitions::TreeId;
+use super::partitions::{DROPPED, TreeId};
 use super::record::Schema;
 use super::writer::append;
 use super::{Store, Table};
@@ -39,7 +39,7 @@ struct Summary {
     tables: Vec<(u64, History)>,
 }
 
-/// A table of the saved state. It is deleted unless it is opened before `delete_orphans`.
+/// A table of the saved state. It is deleted unless it is opened before `finish_opening`.
 pub struct SavedTable {
     id: u64,
     history: History,
@@ -107,25 +107,17 @@ impl Store {
         Ok(table)
     }
 
-    /// Deletes the trees of the open tables that belong to none of their indexes, such as undo trees.
+    /// Deletes the trees that no open table has, such as those of a load that was interrupted.
     pub fn finish_opening(&self) -> Result<()> {
-        self.delete_trees(|table, index| table.is_some_and(|it| it.definition.list_index_ids().all(|id| id != index.1)))
-            .map(drop)
-    }
-
-    /// Deletes the trees that have no open table, such as those of an interrupted load, and returns their number.
-    ///
-    /// This reads all their pages. No new table gets their ids, so the store can be in use meanwhile.
-    pub fn delete_orphans(&self) -> Result<usize> {
-        self.delete_trees(|table, _| table.is_none())
-    }
-
-    fn delete_trees(&self, is_unused: impl Fn(Option<&Arc<Table>>, TreeId) -> bool) -> Result<usize> {
         let _writing = self.write_lock.lock();
-        let (mut writer, mut trees) = (self.begin_write()?, self.get_snapshot().list_trees()?);
-        trees.retain(|&(tree, _)| is_unused(self.tables.lock().unwrap().get(&tree.0), tree));
-        trees.iter().try_for_each(|&(tree, _)| writer.delete(tree))?;
-        self.publish(writer).map(|()| trees.len())
+        let (mut writer, trees) = (self.begin_write()?, self.get_snapshot().list_trees()?);
+        for (tree @ TreeId(id, index), _) in trees.into_iter().filter(|it| it.0 != DROPPED) {
+            let table = self.tables.lock().unwrap().get(&id).cloned();
+            if table.is_none_or(|table| table.definition.list_index_ids().all(|kept| kept != index)) {
+                writer.delete(tree)?;
+            }
+        }
+        self.publish(writer)
     }
 
     /// Discards the saved state if a panic aborts the process. The state may be the cause, and would then end every later process.

@@ -27,6 +27,7 @@ pub struct Writer {
     pub transaction: WriteTransaction,
     pub partitions: Partitions,
     pub filter_limit_bytes: usize,
+    pub file_bytes: u64,
 }
 
 impl Writer {
@@ -36,12 +37,6 @@ impl Writer {
 
     pub fn delete_partition(&self, id: TreeId, partition: u64) -> Result<()> {
         self.transaction.delete_table(TableDefinition::<Slice, Slice>::new(&id.name(partition)))?;
-        Ok(())
-    }
-
-    pub fn delete(&mut self, id: TreeId) -> Result<()> {
-        self.partitions.get(id).iter().try_for_each(|partition| self.delete_partition(id, partition.number))?;
-        self.partitions.remove(id);
         Ok(())
     }
 
