@@ -55,8 +55,10 @@ class HiddenTable:
                 ctx.schema_changes = attached
         return table
 
-    async def write(self, *, inserts: Sequence[Row] = (), deletes: Sequence[KeyValues] = ()) -> None:
-        """Commit either `inserts` or `deletes`. Equal keys are all inserted, for the caller to find."""
+    async def write(
+        self, *, inserts: Sequence[Row] = (), deletes: Sequence[KeyValues] = (), replaces: bool = False
+    ) -> None:
+        """Commit either `inserts` or `deletes`. Without `replaces`, equal keys are all kept, for the caller to find."""
         engine, table = self._engine, self.table
         assert table is not None
         if len(self._lsns) == _MAX_UNAPPLIED_COMMITS:
@@ -65,7 +67,7 @@ class HiddenTable:
         await engine.wait_for_capacity()
         if not engine.is_current(table):
             raise StalePlanError("the hidden table is gone")
-        change = TableChange(table.id, inserts, deletes, None if deletes else RowsBefore())
+        change = TableChange(table.id, inserts, deletes, None if deletes or replaces else RowsBefore())
         self._lsns.append(await engine.commit_log.commit(Commit(changes=[change])))
 
     async def wait_for_row_store(self) -> None:

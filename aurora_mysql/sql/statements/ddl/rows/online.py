@@ -105,7 +105,7 @@ async def _run_round(run: DdlRun, work: Validation, log: ChangeLog) -> None:
     _check_can_continue(run, work, log)
     end_lsn, unchecked = run.engine.visible_lsn, list[pa.Table]()
     while (change := await log.take(end_lsn)) is not None:
-        for rows in _split(change.old_rows, work.batch_rows):
+        for rows in _split(work.select_removed(change), work.batch_rows):
             await work.remove(await asyncio.to_thread(batches.build_batch, work.old, rows))
         for rows in _split(change.new_rows, work.batch_rows):
             unchecked.append(await work.add(await asyncio.to_thread(batches.build_batch, work.old, rows)))

@@ -10,15 +10,17 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from operator import itemgetter
 
 import duckdb
 import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, key_collations, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, Index, Table
+from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.engine.rowstore.load_policy import Coverage
-from aurora_mysql.redo.record import TableChange
+from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
@@ -105,6 +107,10 @@ class Validation:
             rows = await asyncio.to_thread(to_rows, self._new, converted)
             await validate_checks(self._run, self._new, self._checks, rows)
         return converted
+
+    def select_removed(self, change: NetRows) -> list[Row]:
+        """Return the old rows that :meth:`remove` needs before :meth:`add` gets the new ones."""
+        return []
 
     async def remove(self, batch: pa.Table) -> None:
         """Process old rows that a client has changed or deleted."""
@@ -217,6 +223,8 @@ class Rebuild(Validation):
         self._hidden = HiddenTable(run)
         self._only_batch = build_batch(self._new, ())
         self._were_keys_free = False
+        #: Set once added rows may replace others.
+        self._replaces = False
 
     @property
     def has_work(self) -> bool:
@@ -265,7 +273,18 @@ class Rebuild(Validation):
         await self._hidden.wait_for_row_store()
 
     async def _insert(self, batch: pa.Table) -> None:
-        await self._hidden.write(inserts=await asyncio.to_thread(to_logged_rows, self._new, batch))
+        rows = await asyncio.to_thread(to_logged_rows, self._new, batch)
+        await self._hidden.write(inserts=rows, replaces=self._replaces)
+
+    def select_removed(self, change: NetRows) -> list[Row]:
+        # Replacing a row leaves its unchanged index entries alone. A deletion and an insertion would rewrite them twice.
+        origins = [find_origin(name, self.old, self._altered) for name in self._new.key_columns]
+        self._replaces = self.keeps_keys and all(one and one.name in self.old.key_columns for one in origins)
+        if not self._replaces:
+            return change.old_rows
+        get_key = itemgetter(*self.old.key_positions)
+        replaced = set(map(get_key, change.new_rows))
+        return [row for row in change.old_rows if get_key(row) not in replaced]
 
     async def remove(self, batch: pa.Table) -> None:
         keys = await asyncio.to_thread(batches.to_keys, self._new, await self._converter.convert_again(batch))
