@@ -209,7 +209,7 @@ class Saver:
             raise StorageError(hold.end_reason)
 
     async def save_for_shutdown(self) -> None:
-        """Save at the disk's full speed, because the next process is waiting."""
+        """Save without pauses, because the next process is waiting."""
         self._spares_disk = False
         if self._file.store is not None:
             self._file.store.hurry()

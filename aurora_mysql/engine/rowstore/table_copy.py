@@ -281,7 +281,8 @@ def _convert_change(layout: StoreLayout, change: TableChange) -> tuple[Iterable[
 
 def _apply_change(native: Table, layout: StoreLayout, lsn: int, change: TableChange, horizon_lsn: int) -> None:
     deleted, rows, batches = _convert_change(layout, change)
-    if len(change.upserts) >= _MIN_BULK_ROWS:
+    # The rounds of ALTER TABLE only repeat the clients' writes, too few to repay partitions and their merges.
+    if len(change.upserts) >= _MIN_BULK_ROWS and not layout.table.is_rebuild:
         native.expect_bulk_rows(len(change.upserts))
     native.apply(deleted, rows, lsn, horizon_lsn)
     for batch in batches:

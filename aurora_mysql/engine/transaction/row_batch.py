@@ -81,7 +81,8 @@ class RowBatch:
         cursor.register("aurora_wanted_rows", relation)
         try:
             # This reads only the searched columns, and is all that a check for duplicates usually needs.
-            counts = dict(fetch_all(cursor.execute(f"SELECT k.n, count(*) FROM {source} {join} GROUP BY 1 ORDER BY 1")))
+            counting = f"SELECT k.n, count(*) FROM {source} {join} GROUP BY 1 ORDER BY 1"
+            counts: dict[int, int] = dict(fetch_all(cursor.execute(counting)))
             while True:
                 chosen, self.handled = _choose(counts, len(values), self.max_rows)
                 self.groups, self.rows, self.size_bytes = {values[number]: {} for number in chosen}, {}, 0

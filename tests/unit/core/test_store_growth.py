@@ -104,7 +104,8 @@ for lsn, thread in enumerate([ThreadPoolExecutor(1) for _ in range(14)], 1):
 
 
 def test_idle_threads_do_not_keep_the_memory_of_evicted_pages():
-    sizes_mib = subprocess.check_output([sys.executable, "-c", FILL_CACHE_IN_TURN], cwd=Path(__file__).parents[3]).split()
+    command = [sys.executable, "-c", FILL_CACHE_IN_TURN]
+    sizes_mib = subprocess.check_output(command, cwd=Path(__file__).parents[3]).split()
     assert int(sizes_mib[-1]) - int(sizes_mib[5]) < 80, sizes_mib
 
 

@@ -6,7 +6,7 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustix::fs::{Advice, fadvise};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -27,15 +27,18 @@ pub trait Disk: Send + Sync + 'static {
     /// Tells the kernel how a part of the file will be read. A length of 0 reaches to the end.
     fn advise(&self, _offset: u64, _length: u64, _advice: Advice) {}
 
-    /// Does most of the next sync's work slowly, for as long as `has_time`. This makes nothing durable.
+    /// Does most of the next sync's work in steps, with pauses while `has_time`. This makes nothing durable.
     fn write_back(&self, _has_time: &dyn Fn() -> bool) -> io::Result<()> {
         Ok(())
     }
 }
 
 /// The redo may be on the same disk, and its syncs would queue behind one large write. So pages are written in steps of
-/// this size, and after each step the disk is left alone for a multiple of the step's time.
-const STEP_BYTES: u64 = 1 << 20;
+/// about this time. Unless the save is urgent, the disk is then left alone for a multiple of the step's time.
+const STEP_TIME: Duration = Duration::from_millis(4);
+/// A step covers between these amounts of the file, depending on how much of the last one's was changed.
+const MIN_STEP_BYTES: u64 = 1 << 20;
+const MAX_STEP_BYTES: u64 = 8 << 20;
 const PAUSE_FACTOR: u32 = 4;
 /// SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE and SYNC_FILE_RANGE_WAIT_AFTER.
 const WRITE_AND_WAIT: c_uint = 7;
@@ -84,18 +87,23 @@ impl Disk for File {
     }
 
     fn write_back(&self, has_time: &dyn Fn() -> bool) -> io::Result<()> {
-        for offset in (0..self.measure()?).step_by(STEP_BYTES as usize).take_while(|_| has_time()) {
+        let (mut offset, mut step_bytes, size_bytes) = (0, MIN_STEP_BYTES, self.measure()?);
+        while offset < size_bytes {
             let start = Instant::now();
-            if sync_file_range(self.as_raw_fd(), offset as i64, STEP_BYTES as i64, WRITE_AND_WAIT) != 0 {
+            if sync_file_range(self.as_raw_fd(), offset as i64, step_bytes as i64, WRITE_AND_WAIT) != 0 {
                 let error = io::Error::last_os_error();
                 // A sandbox may lack the call. Any other error must count, because the sync would not report it again.
                 let is_missing =
                     matches!(Errno::from_io_error(&error), Some(Errno::NOSYS | Errno::OPNOTSUPP | Errno::PERM));
                 return if is_missing { Ok(()) } else { Err(error) };
             }
-            if start.elapsed().as_micros() >= MIN_WRITE_US {
-                std::thread::sleep(PAUSE_FACTOR * start.elapsed());
+            let took = start.elapsed();
+            if has_time() && took.as_micros() >= MIN_WRITE_US {
+                std::thread::sleep(PAUSE_FACTOR * took);
             }
+            offset += step_bytes;
+            step_bytes =
+                if took < STEP_TIME { 2 * step_bytes } else { step_bytes / 2 }.clamp(MIN_STEP_BYTES, MAX_STEP_BYTES);
         }
         Ok(())
     }
