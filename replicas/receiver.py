@@ -47,6 +47,7 @@ _BATCH_BYTES = 16 << 20
 _IDLE_TIMEOUT_S = 2.0
 _HANDSHAKE_TIMEOUT_S = 5.0
 _FIRST_WAIT_S, _MAX_WAIT_S = 0.02, 0.5
+_LOG_INTERVAL_S = 10.0
 _SYNC_FRAME = encode_frame(SYNC, None)
 
 
@@ -138,6 +139,20 @@ class Receiver:
             StorageError: if a record can't be read (too few copies, or damage).
         """
         await self._wait_for_ingestion()
+        # A task reports the progress, because a single large commit may take longer than the interval.
+        reporting = asyncio.create_task(self._log_replay(self._engine.visible_lsn, to_lsn), name="log-replay")
+        try:
+            await self._replay(to_lsn)
+        finally:
+            reporting.cancel()
+
+    async def _log_replay(self, from_lsn: int, to_lsn: int) -> None:
+        while from_lsn < to_lsn:
+            await asyncio.sleep(_LOG_INTERVAL_S)
+            lsn = self._engine.visible_lsn
+            log.info("replaying redo: %d%% (LSN %d of %d)", 100 * (lsn - from_lsn) // (to_lsn - from_lsn), lsn, to_lsn)
+
+    async def _replay(self, to_lsn: int) -> None:
         assembler = CommitAssembler(self._engine.directory)
         next_lsn = self._engine.visible_lsn + 1
         records = self._read_records(next_lsn, to_lsn)

@@ -223,6 +223,9 @@ class InstanceHandle:
         state = self.heartbeat.get("state", "starting") if self.process is not None else "stopped"
         if self.heartbeat.get("catching_up") and not self.is_writer:
             state = "starting"
+        activity = self.heartbeat.get("row_store")
+        if activity == "ready" and state == "starting":
+            activity = "waiting"
         return {
             "id": self.id,
             "role": "writer" if self.is_writer else "reader",
@@ -233,7 +236,7 @@ class InstanceHandle:
             # An instance that is starting has nothing to load until it has heard from the writer.
             "warm_percent": self.heartbeat.get("warm_percent") if self.is_serving or not self.is_warm else 0.0,
             "is_warm": self.is_warm and self.is_serving,
-            "row_store": self.heartbeat.get("row_store"),
+            "row_store": activity,
             "has_tables": self.has_tables,
             "memory": self.heartbeat.get("memory"),
             "replication_error": self.heartbeat.get("replication_error") if self.is_writer else None,

@@ -30,7 +30,7 @@ from aurora_mysql.cluster.state.config_values import (
     unit_of,
 )
 from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, row_store_share_bytes
-from aurora_mysql.cluster.state.memory_shares import SHARED_SETTINGS, divide_memory
+from aurora_mysql.cluster.state.memory_shares import SHARED_SETTINGS, divide_memory, list_memory_warnings
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.system_memory import memory_bytes
 
@@ -74,7 +74,17 @@ def load_config(
         raise ConfigError("[encryption] enabled is false, but a key is set: remove one of the two settings")
     config = ClusterConfig(**values, said=explicit)
     check(config)
-    return _size_caches(config)
+    config = _size_caches(config)
+    if warn is not None:
+        warn_about_memory(config, warn)
+    return config
+
+
+def warn_about_memory(config: ClusterConfig, warn: Callable[[str], None]) -> None:
+    """Report memory settings that exceed their total or the machine's memory."""
+    sizes = {name: getattr(config, name) for name in SHARED_SETTINGS}
+    for warning in list_memory_warnings(config.memory_bytes, sizes, memory_bytes()):
+        warn(warning)
 
 
 def _size_caches(config: ClusterConfig) -> ClusterConfig:

@@ -44,3 +44,19 @@ def divide_memory(total_bytes: int, overrides: Mapping[str, int]) -> dict[str, i
         left_weight = sum(_SHARES[other].weight for other in names[place:])
         sizes[name] = max(left_bytes * _SHARES[name].weight // left_weight, _SHARES[name].min_bytes)
     return sizes
+
+
+def list_memory_warnings(total_bytes: int, sizes: Mapping[str, int], machine_bytes: int) -> list[str]:
+    """Describe the limits that one instance can't keep. `sizes` has `SHARED_SETTINGS`, and a total of 0 is unset."""
+    warnings, sum_bytes = [], sum(sizes.values())
+    parts = ", ".join(f"{name} {size >> 20:,} MiB" for name, size in sizes.items() if size)
+    shares = f"the memory settings add up to {sum_bytes >> 20:,} MiB ({parts})"
+    total = f"memory_bytes is {total_bytes >> 20:,} MiB"
+    if 0 < total_bytes < sum_bytes:
+        warnings.append(f"[engine] {total}, but {shares}: each instance may take that sum")
+    if max(total_bytes, sum_bytes) > machine_bytes:
+        warnings.append(
+            f"[engine] {total if total_bytes >= sum_bytes else shares} for each instance, but this machine or "
+            f"container has {machine_bytes >> 20:,} MiB: the system may kill an instance when its caches fill"
+        )
+    return warnings

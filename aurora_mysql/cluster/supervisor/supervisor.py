@@ -33,6 +33,7 @@ from aurora_mysql.cluster.process.heartbeat import HeartbeatReceiver
 from aurora_mysql.cluster.process.rpc import ControlError, ControlServer, NoResponseError
 from aurora_mysql.cluster.process.security_rules import reload_rules, store_file_rules
 from aurora_mysql.cluster.state.config import ClusterConfig
+from aurora_mysql.cluster.state.config_file import warn_about_memory
 from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir, write_private
 from aurora_mysql.cluster.state.managed_overrides import BACKUP
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
@@ -102,6 +103,7 @@ class Supervisor(InstanceGroup):
         control = ControlServer(handle_request, token)
         try:
             write_private(self.directory.run / "config.json", json.dumps(self.config.to_json()))
+            warn_about_memory(self.config, log.warning)
             store_file_rules(self.directory, self.config.security_rules)
             self._tasks.add(asyncio.create_task(reload_rules(self.directory), name="reload-adopted"))
             self._tasks.add(asyncio.create_task(reap_orphans(), name="reap-orphans"))

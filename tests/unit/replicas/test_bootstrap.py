@@ -240,3 +240,18 @@ def test_unappliable_row_affects_only_its_table(tmp_path: Path, monkeypatch: pyt
         await engine.close()
 
     with_writer(tmp_path, work)
+
+
+def test_a_replay_logs_its_progress(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    async def work(writer: Node) -> None:
+        node = await Node(tmp_path, "instance-2").open()
+        await node.receiver.catch_up(lsn := writer.engine.visible_lsn)
+        await node.crash()
+        assert any(text.startswith("replaying redo: ") and text.endswith(f" of {lsn})") for text in caplog.messages)
+        assert all(task.cancelling() for task in asyncio.all_tasks() if task.get_name() == "log-replay")
+
+    monkeypatch.setattr("replicas.receiver._LOG_INTERVAL_S", 0)
+    caplog.set_level("INFO", "replicas.receiver")
+    with_writer(tmp_path, work)

@@ -48,3 +48,19 @@ def test_the_shares_add_up_to_the_total():
         sizes = divide_memory(total_bytes, overrides)
         assert sizes.items() >= overrides.items()
         assert sum(sizes.values()) + size_recent_redo(total_bytes) == total_bytes
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("", None),
+        ("memory_bytes = '128MiB'", None),
+        ("memory_bytes = '10TiB'", "is 10,485,760 MiB for each instance, but this machine"),
+        ("row_store_bytes = '10TiB'", "row_store_bytes 10,485,760 MiB) for each instance, but this machine"),
+        ("memory_bytes = '128MiB'\nrow_store_bytes = '1GiB'", "is 128 MiB, but the memory settings add up to 1,100"),
+    ],
+)
+def test_impossible_settings_cause_a_warning(tmp_path, text, expected):
+    warnings = []
+    assert load(tmp_path, text) == load_config(tmp_path / "cluster.toml", warn=warnings.append)
+    assert [expected in warning for warning in warnings] == ([True] if expected else [])

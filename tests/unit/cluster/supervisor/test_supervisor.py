@@ -86,3 +86,11 @@ def test_adopted_writer_is_not_replaced_if_its_heartbeat_precedes_its_answer(tmp
         supervisor.promote.assert_called_once()
 
     asyncio.run(main())
+
+
+def test_the_row_store_of_a_starting_reader_is_not_ready(tmp_path: Path) -> None:
+    member = InstanceHandle(InstanceSpec("new"), DataDir(tmp_path), detector=Mock, forks=Mock())
+    member.process, member.control = Mock(), AsyncMock()
+    for is_starting, expected in ((True, ("waiting", 0)), (False, ("ready", 100))):
+        member.heartbeat = {"state": "available", "catching_up": is_starting, "row_store": "ready", "warm_percent": 100}
+        assert (member.status()["row_store"], member.status()["warm_percent"]) == expected
