@@ -104,6 +104,27 @@ def test_an_uncached_duplicate_is_found(cold, monkeypatch):
     assert fetch.await_count
 
 
+@pytest.mark.parametrize("key", ["id", "p, id"])
+def test_a_search_for_children_does_not_restart_for_each_page(cold, monkeypatch, key):
+    (server, evict), fetch = cold, AsyncMock(wraps=requests.fetch_pages)
+    engine = server.services.engine
+    monkeypatch.setattr(requests, "fetch_pages", fetch)
+    with server.connect() as client:
+        query(client, "DROP TABLE IF EXISTS child, parent")
+        query(client, "CREATE TABLE parent (id INT PRIMARY KEY) SELECT 1 AS id")
+        link = "FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE"
+        query(client, f"CREATE TABLE child (id CHAR(32), p INT, pad TEXT, PRIMARY KEY ({key}), {link})")
+        query(client, "INSERT INTO child SELECT id, 1, REPEAT(pad, 4) FROM t")
+        stored = server.call(lambda: engine.row_store.table(engine.catalog.tables["d", "child"].id))
+        assert asyncio.run_coroutine_threadsafe(engine.row_store.require(stored), server.loop).result(30)
+        engine.row_store.file.flush(engine.row_store.file.store, NEWEST)
+        evict()
+        fetch.reset_mock()
+        query(client, "DELETE FROM parent WHERE id = 1")
+        assert 0 < fetch.await_count < 60
+        assert query(client, "SELECT COUNT(*) FROM child") == [(0,)]
+
+
 def test_other_sessions_commit_while_one_waits_for_a_page(cold, monkeypatch):
     (server, evict), is_waiting, may_read, fetch = cold, threading.Event(), threading.Event(), attempt.fetch_pages
 

@@ -11,14 +11,17 @@ use super::ranges::encode_key;
 use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
 use crate::key;
+use crate::store::page_waits::fetch_by_repeating;
 use crate::store::reader::{Content, Entry, Read, Reader, Stop};
 use crate::store::record::MAX_SORT_KEY_BYTES;
-use crate::store::scan::{KeyRange, ScanCost};
+use crate::store::scan::{KeyRange, MAX_RESULT_BYTES, Scan, ScanCost};
 use crate::transaction::context::Context;
 use crate::transaction::table_writes::{Search, TableWrites};
 use crate::value::{Value, Values};
 
 const OWN_ROWS_PER_STEP: usize = 256;
+/// Flushes wait while a worker thread reads ahead, so it stops after this many rows.
+const MAX_READ_AHEAD_ROWS: usize = 1024;
 const ENTRY_WORK: usize = 3;
 const LOOKUP_WORK: usize = SEARCH_WORK - ROW_WORK;
 /// Copying a page from the kernel and decrypting it takes about 3 µs.
@@ -54,6 +57,21 @@ pub struct IndexView<'r> {
 /// An error of a spill file must not replace the row store. Python meets it again, and reports it.
 fn decline(_: std::io::Error) -> Stop {
     Stop::Declined
+}
+
+/// Makes the fetch of the page that was just missed also cache the first `limit` rows of a range.
+fn read_ahead(snapshot: TableSnapshot, index: usize, range: KeyRange, limit: usize) {
+    let ranges = [range];
+    fetch_by_repeating(move || {
+        let scan = Scan { index, ranges: &ranges, lsn: snapshot.lsn, limit, ..Scan::default() };
+        let (mut count, mut size_bytes) = (0_usize, 0_usize);
+        // The statement's next attempt reports an error.
+        drop(snapshot.store.visit(&snapshot.table, &scan, |_, row| {
+            count += 1;
+            size_bytes += row.len();
+            count < limit && size_bytes < MAX_RESULT_BYTES
+        }));
+    });
 }
 
 impl IndexView<'_> {
@@ -209,6 +227,9 @@ impl<'a> Execution<'a, '_> {
     }
 
     /// Returns the rows that have given values in all parts of `index`.
+    ///
+    /// The caller repeats the whole search after an uncached page. A failed attempt therefore leaves no rows in the
+    /// state's arena, and has as many rows read ahead as it has found.
     pub fn fetch_equal(
         &mut self,
         snapshot: &TableSnapshot,
@@ -216,9 +237,28 @@ impl<'a> Execution<'a, '_> {
         range: &KeyRange,
     ) -> Attempt<&'a [StoredRow<'a>]> {
         let is_equality = snapshot.table.schema().get_splitter(index.number).is_none() && index.number > 0;
-        self.view_index(snapshot, index, |view, state| {
-            IndexView { is_equality, ..*view }.copy_rows(state, range, usize::MAX, false)
-        })
+        let end = match range {
+            KeyRange::Point(_) if index.number == 0 => return self.fetch(snapshot, index, range, usize::MAX, false),
+            KeyRange::Point(_) => None,
+            KeyRange::Between(_, end) => Some(end),
+        };
+        let scratch = Bump::new();
+        let (mut rows, mut last) = (Vec::<StoredRow>::new(), Vec::<u8>::new());
+        let outcome = self.view_index(snapshot, index, |view, state| {
+            let view = IndexView { is_equality, ..*view };
+            view.walk(range, false, |entry| {
+                entry.bytes.clone_into(&mut last);
+                rows.push(view.copy_row(entry, &scratch)?);
+                Ok(state.work + view.work.get() <= state.max_work)
+            })
+        });
+        if let (Err(Declined::PageWait), Some(end), false) = (&outcome, end, rows.is_empty()) {
+            let rest = KeyRange::Between(last, end.clone());
+            read_ahead(snapshot.clone(), index.number, rest, rows.len().min(MAX_READ_AHEAD_ROWS));
+        }
+        outcome?;
+        let arena = self.state.arena;
+        Ok(arena.alloc_slice_fill_iter(rows.iter().map(|row| StoredRow::copy(arena, row.key, row.data))))
     }
 
     pub(super) fn encode_entry(&mut self, index: &Index, row: &[u8]) -> Attempt<Vec<u8>> {

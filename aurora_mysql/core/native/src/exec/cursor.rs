@@ -158,7 +158,9 @@ impl<'a> Execution<'a, '_> {
         let Unread { snapshot, ranges, later, page_rows, progress, .. } = &mut **unread;
         let page = self.view_index(snapshot, index, |view, state| {
             Page::read(view, state, search, index, ranges, progress, *page_rows)
-        })?;
+        });
+        // Each uncached page makes the read start again and leaves its rows in the arena, so it continues with a single row.
+        let page = page.inspect_err(|_| *page_rows = 1)?;
         if let Some((counter, _)) = search.reading.counted {
             let Value::Int(count) = &mut self.state.registers[counter] else { return Err(Declined::Value) };
             *count += page.counted as i128;
@@ -217,7 +219,8 @@ impl<'a> Execution<'a, '_> {
                     last = (keys.len() - earlier == MAX_PAGE_ROWS).then(|| entry.bytes.to_vec());
                     Ok(last.is_none())
                 })
-            })?;
+            })
+            .inspect_err(|_| keys.truncate(earlier))?;
         }
         united.pop();
         self.state.charge((keys.len() - earlier) * UNION_KEY_WORK)?;
