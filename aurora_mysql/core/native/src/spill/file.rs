@@ -1,12 +1,13 @@
 //! A temporary file of encrypted blocks. It has no name, and its key exists only in memory.
 
+use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
 use std::io::{Error, ErrorKind, Result};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
@@ -15,6 +16,19 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 /// The redo and the tables may be on the same disk, so a twentieth of it stays free, but no more than this.
 const MAX_RESERVE_BYTES: u64 = 1 << 30;
 const BYTES_PER_SPACE_CHECK: u64 = 4 << 20;
+/// A DELETE must work on a full disk, so blocks without room stay in memory, up to this size for all files together.
+const MAX_KEPT_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 512 << 20 };
+
+static KEPT_BYTES: AtomicU64 = AtomicU64::new(0);
+
+/// A block that counts towards `KEPT_BYTES`.
+struct KeptBlock(Vec<u8>);
+
+impl Drop for KeptBlock {
+    fn drop(&mut self) {
+        KEPT_BYTES.fetch_sub(self.0.len() as u64, Relaxed);
+    }
+}
 
 pub struct SpillFile {
     file: File,
@@ -22,6 +36,8 @@ pub struct SpillFile {
     end: AtomicU64,
     /// The disk has had room for the file up to here.
     checked_end: AtomicU64,
+    /// The blocks for which the disk had no room, by their offsets.
+    kept: Mutex<BTreeMap<u64, KeptBlock>>,
 }
 
 fn generate<const SIZE: usize>() -> Result<[u8; SIZE]> {
@@ -42,20 +58,43 @@ impl SpillFile {
         let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
         std::fs::remove_file(path)?;
         let key = UnboundKey::new(&AES_256_GCM, &generate::<32>()?).expect("the key has the cipher's length");
-        Ok(Arc::new(Self { file, key: LessSafeKey::new(key), end: 0.into(), checked_end: 0.into() }))
+        Ok(Arc::new(Self {
+            file,
+            key: LessSafeKey::new(key),
+            end: 0.into(),
+            checked_end: 0.into(),
+            kept: Mutex::default(),
+        }))
     }
 
     /// Encrypts a block in place, writes it, and returns where it is.
     pub fn append(&self, block: &mut Vec<u8>) -> Result<Range<u64>> {
         let size_bytes = (block.len() + AES_256_GCM.tag_len()) as u64;
         let start = self.end.fetch_add(size_bytes, Relaxed);
+        let sealed = self.key.seal_in_place_append_tag(make_nonce(start), Aad::empty(), block);
+        sealed.map_err(|_| Error::other("a block is too large to encrypt"))?;
+        match self.write(start, block) {
+            Err(error) if error.kind() != ErrorKind::StorageFull || !self.try_keep(start, block) => Err(error),
+            _ => Ok(start..start + size_bytes),
+        }
+    }
+
+    fn try_keep(&self, start: u64, block: &[u8]) -> bool {
+        let (size_bytes, block) = (block.len() as u64, KeptBlock(block.to_vec()));
+        let fits = KEPT_BYTES.fetch_add(size_bytes, Relaxed) + size_bytes <= MAX_KEPT_BYTES;
+        if fits {
+            self.kept.lock().unwrap().insert(start, block);
+        }
+        fits
+    }
+
+    fn write(&self, start: u64, block: &[u8]) -> Result<()> {
+        let size_bytes = block.len() as u64;
         if start + size_bytes > self.checked_end.load(Relaxed) {
             self.require_space(size_bytes + BYTES_PER_SPACE_CHECK)?;
             self.checked_end.store(start + size_bytes + BYTES_PER_SPACE_CHECK, Relaxed);
         }
-        let sealed = self.key.seal_in_place_append_tag(make_nonce(start), Aad::empty(), block);
-        sealed.map_err(|_| Error::other("a block is too large to encrypt"))?;
-        self.file.write_all_at(block, start).map(|()| start..start + size_bytes)
+        self.file.write_all_at(block, start)
     }
 
     fn require_space(&self, size_bytes: u64) -> Result<()> {
@@ -67,7 +106,9 @@ impl SpillFile {
 
     pub fn read(&self, extent: &Range<u64>) -> Result<Vec<u8>> {
         let mut block = vec![0; (extent.end - extent.start) as usize];
-        self.file.read_exact_at(&mut block, extent.start)?;
+        if self.kept.lock().unwrap().get(&extent.start).map(|kept| block.clone_from(&kept.0)).is_none() {
+            self.file.read_exact_at(&mut block, extent.start)?;
+        }
         let opened = self.key.open_in_place(make_nonce(extent.start), Aad::empty(), &mut block);
         let length = opened.map_err(|_| Error::new(ErrorKind::InvalidData, "a block is damaged"))?.len();
         block.truncate(length);
@@ -76,6 +117,7 @@ impl SpillFile {
 
     /// Frees the space of blocks. A file system without holes frees it when the file is closed.
     pub fn release(&self, extent: Range<u64>) {
+        self.kept.lock().unwrap().retain(|start, _| !extent.contains(start));
         let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
         _ = fallocate(&self.file, flags, extent.start, extent.end - extent.start);
     }
@@ -84,6 +126,19 @@ impl SpillFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn blocks_stay_in_memory_up_to_a_limit_if_the_disk_is_full() {
+        let mut spill = Arc::into_inner(SpillFile::create(&std::env::temp_dir()).unwrap()).unwrap();
+        let stored = spill.append(&mut vec![1; 600]).unwrap();
+        let disk = std::mem::replace(&mut spill.file, OpenOptions::new().write(true).open("/dev/full").unwrap());
+        let first = spill.append(&mut vec![2; 600]).unwrap();
+        assert_eq!(spill.append(&mut vec![3; 600]).unwrap_err().kind(), ErrorKind::StorageFull);
+        spill.release(first);
+        let kept = spill.append(&mut vec![4; 600]).unwrap();
+        spill.file = disk;
+        assert_eq!([stored, kept].map(|extent| spill.read(&extent).unwrap()), [[1; 600], [4; 600]]);
+    }
 
     #[test]
     fn blocks_are_encrypted_and_authenticated() {
