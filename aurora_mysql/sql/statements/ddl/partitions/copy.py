@@ -14,8 +14,10 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, CatalogDelta, Table
+from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.ddl_lock import AlterTurn
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
@@ -71,6 +73,10 @@ class _Split(_Copy):
         if self._receiver is not None:
             await self._receiver.keep(leaving)
         return await self.keep(kept)
+
+    def select_removed(self, change: NetRows) -> list[Row]:
+        """Return all old rows, because the new version of a row may go to the other copy, or to none."""
+        return change.old_rows
 
     async def remove(self, batch: pa.Table) -> None:
         kept, leaving = await self._divide(batch)

@@ -182,7 +182,8 @@ class TableScan:
             table, items = self._table, list(map(select_column, self._table.columns))
             if self._is_ordered:
                 keys = (f"t.{quote(key_column_name(table, name))}, 'ASC NULLS LAST'" for name in table.key_columns)
-                items.append(f"create_sort_key({', '.join(keys)})")
+                # The string makes it a BLOB. For a few short columns alone, DuckDB returns an integer.
+                items.append(f"create_sort_key({', '.join(keys)}, '', 'ASC NULLS LAST')")
             result = cursor.sql(f"SELECT {', '.join(items)} FROM {self._snapshot.get_source(table)} t")
             self._fetched = iter(self._readers.enter_context(result.to_arrow_reader(self._fetch_rows)))
         try:

@@ -69,6 +69,8 @@ def list_unproved_indexes(old: Table, altered: AlteredTable) -> list[Index]:
 
 def _keeps_values_apart(old: Column, new: Column) -> bool:
     """Return True if distinct values stay distinct, because they don't change or the new integer type is wider."""
+    if new.auto_increment and not old.auto_increment:
+        return False  # a zero gets a number, which another row may have
     before, after = (INTEGER_RANGES.get((column.type.name, column.type.unsigned)) for column in (old, new))
     if before is not None and after is not None and after[0] <= before[0] and before[1] <= after[1]:
         old = replace(old, type=new.type)

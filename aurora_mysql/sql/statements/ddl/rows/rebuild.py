@@ -277,7 +277,7 @@ class Rebuild(Validation):
         await self._hidden.write(inserts=rows, replaces=self._replaces)
 
     def select_removed(self, change: NetRows) -> list[Row]:
-        # Replacing a row leaves its unchanged index entries alone. A deletion and an insertion would rewrite them twice.
+        # Replacing a row leaves its unchanged index entries alone. A deletion and an insertion rewrite them twice.
         origins = [find_origin(name, self.old, self._altered) for name in self._new.key_columns]
         self._replaces = self.keeps_keys and all(one and one.name in self.old.key_columns for one in origins)
         if not self._replaces:

@@ -281,9 +281,9 @@ def test_long_default_makes_the_batches_shorter(client, monkeypatch):
     monkeypatch.setattr(batches, "BATCH_BYTES", 20_000)
     write, sizes = rebuild.HiddenTable.write, []
 
-    async def measure(table, *, inserts):
+    async def measure(table, *, inserts, replaces):
         sizes.append(sum(len(row[-1]) for row in inserts))
-        await write(table, inserts=inserts)
+        await write(table, inserts=inserts, replaces=replaces)
 
     monkeypatch.setattr(rebuild.HiddenTable, "write", measure)
     query(client, f"ALTER TABLE t ADD big VARCHAR(5000) DEFAULT '{'x' * 5000}', FORCE")
