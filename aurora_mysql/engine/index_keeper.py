@@ -78,7 +78,7 @@ class IndexKeeper:
             table.storage_name in self._indexes.unindexed
             and self._applier.sorted_keys.slow_scans[table.id, column] >= limit
         ):
-            # The build goes on without this waiter, because other lookups need the index too.
+            # The build continues if this statement is killed, because other lookups need the index too.
             waiter = asyncio.create_task(self._queue.run(self._applier.sort_keys, table, column))
             try:
                 await wait_unless_killed(ctx, waiter)
