@@ -605,8 +605,8 @@ class Filler:
         """Take initial rows, in any order. They never replace rows of commits."""
     def build(self) -> bool:
         """Index some of the stored rows. Return False when none is left."""
-    def finish(self, pause: Callable[[], None] | None = None) -> None:
-        """Write the rows and index entries in key order, and call `pause` after every few megabytes."""
+    def finish(self, after_part: Callable[[], None] | None = None) -> None:
+        """Write the rows and index entries in key order. Raises StoreError, also if `after_part` fails."""
 
 @final
 class WeightTable:

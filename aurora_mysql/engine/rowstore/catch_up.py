@@ -29,7 +29,9 @@ from aurora_mysql.redo.spilled_changes import measure_change
 _MAX_WAITING_BYTES, _COMMIT_BYTES = 64 << 20, 500
 #: A table that lacks more rows than it has, and than this, is loaded again instead, unless it must stay in the store.
 _MIN_RELOAD_ROWS = 200_000
-_QUORUM_RETRY_S = 0.2
+_RETRY_S = 0.2
+#: Redo that can't be read looks like deleted redo, so a large table is given up only after this many attempts.
+_MAX_READ_ATTEMPTS = 25
 #: A worker thread decodes up to this many records or bytes at a time.
 _BATCH_RECORDS, _BATCH_BYTES = 500, 4 << 20
 
@@ -53,6 +55,10 @@ class _Behind:
     spare_rows: int
 
 
+class _UnreadableRedoError(StorageError):
+    """A record was deleted, or no copy could read it."""
+
+
 class CatchUp:
     """Belongs to the event loop. `position` is the LSN and the time of the engine's last commit."""
 
@@ -60,7 +66,7 @@ class CatchUp:
         self, saved: SavedState, redo: RedoSource, position: tuple[int, int], file: StoreFile, workers: Workers
     ) -> None:
         self._saved, self._redo, self._workers, self._first_live_lsn = saved, redo, workers, position[0] + 1
-        self._file = file
+        self._file, self._failed_reads = file, 0
         self._is_proved = position == (saved.lsn, saved.commit_time_us)
         self._tables: dict[int, _Behind] = {}
         for one in saved.tables:
@@ -141,12 +147,18 @@ class CatchUp:
         try:
             while (commits := await self._workers.run(next, batches, None)) is not None:
                 await self._apply(commits)
+                self._failed_reads = 0 if commits else self._failed_reads
             self._next_lsn = end_lsn
         except QuorumLostError:
             # The other machines may still be starting. Clients don't wait for tables that are quick to load again.
             if self._is_current and not any(map(_must_stay, self._tables.values())):
                 raise
-            await asyncio.sleep(_QUORUM_RETRY_S)
+            await asyncio.sleep(_RETRY_S)
+        except (_UnreadableRedoError, OSError) as error:
+            self._failed_reads += 1
+            if self._failed_reads >= _MAX_READ_ATTEMPTS or not any(map(_must_stay, self._tables.values())):
+                raise StorageError(str(error)) from error
+            await asyncio.sleep(_RETRY_S)
 
     def _read_commits(self, first_lsn: int, last_lsn: int) -> Iterator[list[Commit]]:
         """Yield the commits that end between two LSNs, in batches."""
@@ -167,7 +179,7 @@ class CatchUp:
         for lsn in range(first_lsn, last_lsn + 1):
             record = next(records, None)
             if record is None or record.lsn != lsn:
-                raise StorageError(f"it needs the redo at LSN {lsn}, which the volume no longer has")
+                raise _UnreadableRedoError(f"it needs the redo at LSN {lsn}, which the volume no longer has")
             yield record
 
     async def _apply(self, commits: Iterable[Commit]) -> None:

@@ -108,12 +108,21 @@ class TableLoader:
         filler, parts = native.begin_load(self._file.path.parent), self._encode(stored, store, native)
         if stored.keys.table.is_rebuild:  # no client needs this table yet
             pauses = Pauses(lambda: self._file.position[0], 1)
-            await self._workers.run_steps(pauses.add_to(_fill_in_steps(filler, parts, pauses)))
+            await self._workers.run_steps(pauses.add_to(self._fill_in_steps(store, filler, parts, pauses)))
             return
         await self._workers.run_steps(parts, filler.load)
         stored.filler = filler
-        await self._workers.run(filler.finish)
+        await self._workers.run(self._file.finish_fill, store, filler)
         stored.filler = None
+
+    def _fill_in_steps(
+        self, store: Store, filler: Filler, parts: Generator[Records, None, None], pauses: Pauses
+    ) -> Generator[bool, None, None]:
+        with closing(parts):
+            for part in parts:
+                filler.load(part)
+                yield True
+        self._file.finish_fill(store, filler, pauses.pause)
 
     async def _count_rows(self, stored: TableRows) -> None:
         """Update the table's size once DuckDB has its last bulk change."""
@@ -164,13 +173,3 @@ class TableLoader:
             is_complete = True
         finally:
             self._column_store.release(cursor, reusable=is_complete)
-
-
-def _fill_in_steps(
-    filler: Filler, parts: Generator[Records, None, None], pauses: Pauses
-) -> Generator[bool, None, None]:
-    with closing(parts):
-        for part in parts:
-            filler.load(part)
-            yield True
-    filler.finish(pauses.pause)

@@ -134,10 +134,10 @@ class Saver:
     async def save(self, timeout_s: float, *, force: bool = False) -> None:
         """Save the store if it has changed, unless it is held, or schema changes prevent that for `timeout_s`.
 
-        With `force`, it counts as changed even without a commit.
+        With `force`, and during a large load or build, it counts as changed even without a commit.
         """
         async with self._lock:
-            if force:
+            if force or self._file.has_fill:  # redb keeps a list of the unsaved pages in memory
                 self._saved = None
             if not self.is_held:
                 # Without recent commits, no sync of the redo would have to wait for the disk.

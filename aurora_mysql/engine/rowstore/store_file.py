@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
-from aurora_mysql.core._native import Store, StoreError
+from aurora_mysql.core._native import Filler, Store, StoreError
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import StorageError
 
@@ -115,6 +115,20 @@ class StoreFile:
             self._has_no_fill.set()
             self._cancel_timer()
             self.schedule_flush()
+
+    @property
+    def has_fill(self) -> bool:
+        return not self._has_no_fill.is_set()
+
+    def finish_fill(self, store: Store, filler: Filler, pause: Callable[[], None] | None = None) -> None:
+        """Write a load's or a build's sorted entries to the file. Call this on a worker thread."""
+
+        def after_part() -> None:
+            self.update_limit(store)  # the temporary file gives up its space as it is read
+            if pause is not None:
+                pause()
+
+        filler.finish(after_part)
 
     async def wait_for_fill(self) -> None:
         """Wait until a regular save may begin."""
@@ -248,7 +262,7 @@ class StoreFile:
         if store.memtable_bytes >= self.flush_bytes:
             self._start_flush(store)
         elif self._timer is None:
-            delay_s = _FLUSH_INTERVAL_S + (0 if self._has_no_fill.is_set() else _FILL_FLUSH_DELAY_S)
+            delay_s = _FLUSH_INTERVAL_S + (_FILL_FLUSH_DELAY_S if self.has_fill else 0)
             self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_flush, store)
         return True
 

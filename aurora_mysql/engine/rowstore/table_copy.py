@@ -260,7 +260,7 @@ class TableCopy:
                 self._file.update_limit(self.store)
         except UnstorableError as error:
             raise ReloadError(error) from None
-        filler.finish(pause)
+        self._file.finish_fill(self.store, filler, pause)
 
 
 def _split_changes(changes: list[TableChange], rows: int) -> Iterator[TableChange]:

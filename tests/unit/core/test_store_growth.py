@@ -72,13 +72,33 @@ def test_a_load_finds_a_duplicate_in_another_sorted_run(store, parts, tmp_path):
         load(store.create_table(SCHEMA), [*parts, parts[0][:1]], tmp_path)
 
 
-def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, file, parts, tmp_path):
+def write_in_bulk(store, parts, directory):
     table, records = store.create_table(SCHEMA), Records()
-    load(table, [], tmp_path)
+    load(table, [], directory)
     for lsn, rows in enumerate(parts, 1):
         table.expect_bulk_rows(len(rows))
         table.collect(records, (), rows, [])
         table.ingest(records, lsn, lsn)
+    return table
+
+
+def test_a_merge_ends_although_the_store_is_reopened_after_each_step(store, file, parts, tmp_path):
+    table = write_in_bulk(store, parts, tmp_path)
+    for _ in range(30):
+        if not store.merge(quiet_s=0):
+            break
+        store.save("volume", [(table, b"")], False)
+        store.close()
+        store = Store(file, b"", 16 << 20, 1 << 30)
+        table = store.open_table(store.read_saved()[1][0], SCHEMA)
+        store.finish_opening()
+        table.finish_load(0)
+        assert_searchable(table, parts)
+    assert not store.unmerged_partitions
+
+
+def test_bulk_writes_add_partitions_that_are_merged_in_little_space(store, file, parts, tmp_path):
+    table = write_in_bulk(store, parts, tmp_path)
     assert store.unmerged_partitions and not store.merge(quiet_s=3600)
     assert_searchable(table, parts)
     while store.merge(quiet_s=0):

@@ -8,7 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from aurora_mysql.engine.rowstore import load_policy, pauses, save_schedule, store_file
+from aurora_mysql.core._native import StoreError
+from aurora_mysql.engine.rowstore import load_policy, loader, pauses, save_schedule, store_file
 from aurora_mysql.engine.transaction import unique_values
 from replicas.prepared_indexes import list_prepared_indexes
 from replicas.warm_up import WarmUp
@@ -100,5 +101,45 @@ def test_a_new_writer_checks_a_large_tables_counter_without_a_scan(tmp_path, mon
         monkeypatch.delattr(unique_values, "with_cursor")
         await instance.run("INSERT INTO t VALUES ()")
         assert await instance.fetch("SELECT id FROM t ORDER BY id") == [(-9,), (3,), (70,), (71,)]
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize("is_disk_full", [False, True])
+def test_a_load_follows_the_free_space_while_it_writes(tmp_path, monkeypatch, caplog, is_disk_full):
+    async def work(instance):
+        await instance.run("CREATE TABLE t (id CHAR(32) PRIMARY KEY, s TEXT)")
+        for first in range(4):  # one commit would give DuckDB its rows in key order
+            rows = ",".join(f"(MD5({n}), REPEAT('x', 60000))" for n in range(first, 400, 4))
+            await instance.run(f"INSERT INTO t VALUES {rows}")
+            await instance.engine.checkpoint()
+        await instance.engine.close()
+        (tmp_path / store_file.FILE_NAME).unlink(missing_ok=True)
+        await instance.start()
+
+        def measure_limit(size_bytes):
+            if is_disk_full and size_bytes > 2 << 20:
+                raise StoreError("the disk is nearly full")
+            return 1 << 30
+
+        monkeypatch.setattr(instance.engine.row_store.file, "_measure_disk_limit", measure_limit)
+        monkeypatch.setattr(loader.TableLoader, "_check_room", lambda _, store, __: store.set_file_limit(20 << 20))
+        await instance.load()
+        assert instance.get_stored().is_loaded != is_disk_full
+        assert ("the disk is nearly full" in caplog.text) == is_disk_full
+
+    with_restartable(tmp_path, work, row_store_bytes=4 << 20)
+
+
+def test_a_large_load_is_saved_without_commits(tmp_path):
+    async def work(instance):
+        await instance.run("CREATE TABLE t (id INT PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+        await instance.load()
+        await instance.save()
+        file = instance.engine.row_store.file
+        headers = file.path.read_bytes()[:8192]
+        with file.favouring_fill():
+            await instance.save()
+        assert file.path.read_bytes()[:8192] != headers
 
     with_restartable(tmp_path, work)

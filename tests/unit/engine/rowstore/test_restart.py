@@ -121,7 +121,7 @@ def test_the_cache_is_filled_after_a_restart(tmp_path):
 
 
 def test_the_catch_up_waits_for_a_read_quorum_and_survives_a_shutdown(tmp_path, monkeypatch):
-    monkeypatch.setattr(catch_up, "_QUORUM_RETRY_S", 0.001)
+    monkeypatch.setattr(catch_up, "_RETRY_S", 0.001)
 
     async def work(instance):
         await fill(instance)
@@ -268,5 +268,24 @@ def test_a_table_that_was_saved_with_a_prepared_index_is_kept(tmp_path):
         await instance.restart()
         await instance.assert_stored()
         assert instance.loads == ["t"]
+
+    with_restartable(tmp_path, work)
+
+
+@pytest.mark.parametrize(("failures", "loads"), [(3, 1), (1000, 2)])
+def test_a_large_table_survives_a_few_failed_reads_of_the_redo(failures, loads, tmp_path, monkeypatch):
+    monkeypatch.setattr(catch_up, "_RETRY_S", 0)
+
+    async def work(instance):
+        await fill(instance)
+        await instance.run("UPDATE t SET k = k + 1")
+        await instance.engine.checkpoint()
+        monkeypatch.setattr(load_policy, "LARGE_TABLE_ROWS", 10)
+        read, empty_results = instance.volume.read, [iter(())] * failures
+        instance.volume.read = lambda *lsns: empty_results.pop() if empty_results else read(*lsns)
+        await instance.restart()
+        await instance.load()
+        await instance.assert_stored()
+        assert instance.loads == ["t"] * loads
 
     with_restartable(tmp_path, work)

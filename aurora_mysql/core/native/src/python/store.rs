@@ -466,11 +466,13 @@ impl Filler {
         Ok(py.detach(|| self.0.lock().unwrap().build())?)
     }
 
-    #[pyo3(signature = (pause=None))]
-    fn finish(&self, py: Python, pause: Option<Py<PyAny>>) -> PyResult<()> {
-        let call = |pause: &Py<PyAny>| {
-            Python::attach(|py| pause.call0(py).map_or_else(|error| error.write_unraisable(py, None), drop));
+    #[pyo3(signature = (after_part=None))]
+    fn finish(&self, py: Python, after_part: Option<Py<PyAny>>) -> PyResult<()> {
+        let call = |callback: &Py<PyAny>| {
+            Python::attach(|py| {
+                callback.call0(py).map(drop).map_err(|error| Error::Storage(error.value(py).to_string()))
+            })
         };
-        Ok(py.detach(|| self.0.lock().unwrap().finish(&|| pause.iter().for_each(call)))?)
+        Ok(py.detach(|| self.0.lock().unwrap().finish(&|| after_part.iter().try_for_each(call)))?)
     }
 }

@@ -185,7 +185,7 @@ impl Process {
         while filler.build()? {}
         self.commit(random)?;
         self.store.flush(Lsn(self.model.lsn), false)?;
-        filler.finish(&|| ())
+        filler.finish(&|| Ok(()))
     }
 
     /// Changes the table until the power is off. `saved` keeps the states that the next process may find.

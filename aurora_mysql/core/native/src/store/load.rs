@@ -117,11 +117,11 @@ impl Filler {
         Ok(!is_done)
     }
 
-    /// Writes all that was collected. `pause` is called between the parts, while no lock of the store is held.
-    pub fn finish(&mut self, pause: &dyn Fn()) -> Result<()> {
+    /// Writes all that was collected. `after_part` is called between the parts, while no lock of the store is held.
+    pub fn finish(&mut self, after_part: &dyn Fn() -> Result<()>) -> Result<()> {
         let all: Vec<_> = [std::mem::take(&mut self.rows)].into_iter().chain(self.indexes.drain(..)).collect();
         self.progress.collected.fetch_add(all.iter().map(|pending| pending.buffer.len()).sum(), Relaxed);
-        all.into_iter().try_for_each(|pending| self.write_sorted(pending, pause))?;
+        all.into_iter().try_for_each(|pending| self.write_sorted(pending, after_part))?;
         // No write was skipped, because a table never becomes current again. The lock waits for a running flush.
         let _writing = self.store.write_lock.lock();
         if self.table.is_current() {
@@ -155,7 +155,11 @@ impl Filler {
         Ok(())
     }
 
-    fn write_sorted(&self, Pending { number, mut buffer, mut runs }: Pending, pause: &dyn Fn()) -> Result<()> {
+    fn write_sorted(
+        &self,
+        Pending { number, mut buffer, mut runs }: Pending,
+        after_part: &dyn Fn() -> Result<()>,
+    ) -> Result<()> {
         let mut part = EntryBuffer::default();
         let mut accept = |key: &[u8], value: &[u8]| {
             part.push_pair(key, value);
@@ -163,7 +167,7 @@ impl Filler {
                 self.write(number, &part, true)?;
                 self.progress.written.fetch_add(part.len(), Relaxed);
                 part.clear();
-                pause();
+                after_part()?;
             }
             Ok(self.table.is_current())
         };

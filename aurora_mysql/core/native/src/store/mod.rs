@@ -166,7 +166,11 @@ impl Store {
 
     fn publish(&self, writer: Writer) -> Result<()> {
         writer.transaction.commit()?;
-        let snapshot = Arc::new(Snapshot::new(self.database.begin_read()?, writer.partitions));
+        self.replace_snapshot(writer.partitions)
+    }
+
+    fn replace_snapshot(&self, partitions: Partitions) -> Result<()> {
+        let snapshot = Arc::new(Snapshot::new(self.database.begin_read()?, partitions));
         let replaced = std::mem::replace(&mut *self.snapshot.write().unwrap(), snapshot);
         let mut earlier = self.earlier_snapshots.lock().unwrap();
         earlier.retain(|snapshot| snapshot.strong_count() > 0);

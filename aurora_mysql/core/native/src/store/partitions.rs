@@ -70,6 +70,22 @@ impl Partitions {
         Self(Arc::new(all))
     }
 
+    /// Returns the name and the target of each partition whose keys are being moved.
+    pub fn list_merges(&self) -> Vec<(String, u64)> {
+        let all = self.0.iter().flat_map(|(id, list)| list.iter().map(move |partition| (id, partition)));
+        all.filter_map(|(id, it)| Some((id.name(it.number), it.target.filter(|&to| to != it.number)?))).collect()
+    }
+
+    /// Continues a merge from `list_merges`. A partition that has never had a key may be missing.
+    pub fn resume_merge(&mut self, id: TreeId, source: u64, target: u64) {
+        let find = |number| self.get(id).iter().position(|partition| partition.number == number);
+        if let (Some(source_at), Some(target_at)) = (find(source), find(target)) {
+            let list = self.get_mut(id);
+            (list[source_at].target, list[target_at].target) = (Some(target), Some(target));
+            list.swap(0, target_at); // New keys in the target would keep the merge from appending.
+        }
+    }
+
     pub fn get(&self, id: TreeId) -> &[Partition] {
         static FIRST: [Partition; 1] = [Partition { number: 0, filter: None, target: None }];
         self.0.get(&id).map_or(&FIRST, |list| list)

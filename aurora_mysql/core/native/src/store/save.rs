@@ -37,6 +37,8 @@ struct Summary {
     volume: String,
     position: Position,
     tables: Vec<(u64, History)>,
+    #[serde(default)]
+    merges: Vec<(String, u64)>,
 }
 
 /// A table of the saved state. It is deleted unless it is opened before `finish_opening`.
@@ -58,7 +60,8 @@ impl Store {
             return Ok(false);
         }
         let histories = tables.iter().map(|(table, _)| (table.data.id, table.describe())).collect();
-        let summary = Summary { volume: volume.into(), position, tables: histories };
+        let merges = self.get_snapshot().partitions.list_merges();
+        let summary = Summary { volume: volume.into(), position, tables: histories, merges };
         let mut catalog = vec![(Vec::new(), serde_json::to_vec(&summary).expect("a summary has only JSON's types"))];
         catalog.extend(tables.iter().map(|(table, note)| (table.data.id.to_be_bytes().to_vec(), note.clone())));
         let mut records = Vec::new();
@@ -75,7 +78,7 @@ impl Store {
         Ok(true)
     }
 
-    /// Returns the volume and the tables of the saved state, and continues at its position.
+    /// Returns the volume and the tables of the saved state, and continues at its position and with its merges.
     pub fn read_saved(&self) -> Result<(String, Vec<SavedTable>)> {
         let snapshot = self.get_snapshot();
         let catalog = snapshot.open(CATALOG)?.ok_or_else(|| Error::Storage("it has no saved state".into()))?;
@@ -85,11 +88,22 @@ impl Store {
         let summary: Summary =
             serde_json::from_slice(&read(&[])?).map_err(|error| Error::Storage(error.to_string()))?;
         *self.position.lock().unwrap() = summary.position;
+        self.resume_merges(&summary.merges)?;
         let tables = summary.tables.into_iter().map(|(id, history)| {
             self.next_table_id.fetch_max(id + 1, SeqCst);
             Ok(SavedTable { id, history, note: read(&id.to_be_bytes())? })
         });
         Ok((summary.volume, tables.collect::<Result<_>>()?))
+    }
+
+    fn resume_merges(&self, merges: &[(String, u64)]) -> Result<()> {
+        let _writing = self.write_lock.lock();
+        let mut partitions = self.get_snapshot().partitions.clone();
+        for (name, target) in merges {
+            let (id, source) = TreeId::parse(name).ok_or_else(|| Error::Storage("its catalog is damaged".into()))?;
+            partitions.resume_merge(id, source, *target);
+        }
+        self.replace_snapshot(partitions)
     }
 
     /// Opens a saved table. `finish_load` must say which snapshots may read it.
