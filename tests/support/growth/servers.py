@@ -171,6 +171,11 @@ class MeasuredCluster(MeasuredServer):
     def list_ports(self) -> dict[str, int]:
         return {one["id"]: int(one["endpoint"].rpartition(":")[2]) for one in self.cluster.status()["instances"]}
 
+    def is_merged(self) -> bool:
+        """Return True if all instances have merged the partitions of the last bulk write."""
+        sql = "SHOW GLOBAL STATUS LIKE 'Aurora_row_store_unmerged_partitions'"
+        return all(self.query(sql, port)[0][1] == "0" for port in self.list_ports().values())
+
     def wait_until_warm(self) -> None:
         def is_warm() -> bool:
             return all(one["state"] == "available" and one["is_warm"] for one in self.cluster.status()["instances"])
@@ -179,7 +184,7 @@ class MeasuredCluster(MeasuredServer):
 
     def settle(self) -> None:
         self._wait_until_idle()  # first, because asking for the status costs the server CPU time
-        while self.query("SHOW GLOBAL STATUS LIKE 'Aurora_row_store_unmerged_partitions'")[0][1] != "0":
+        while not self.is_merged():
             self._wait_until_idle()
         self.cluster.wait_caught_up(TIMEOUT_S)
         self.wait_until_warm()
