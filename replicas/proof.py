@@ -11,6 +11,7 @@ import argparse
 import asyncio
 import json
 import os
+import select
 import signal
 import sys
 import time
@@ -38,10 +39,12 @@ from aurora_mysql.storage.remote.locator import get_locator
 from aurora_mysql.util import subprocesses
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact
+from aurora_mysql.util.threads import start_thread
 from aurora_mysql.util.unused_packages import hide_pandas
 
-#: The lowest scheduling priority. At that priority, a late answer of another machine means nothing.
-_NICE, _MACHINE_TIMEOUT_S = 19, 60.0
+#: This priority gets a tenth of a busy core, so a late answer of another machine means nothing. The lowest priority
+#: would get a seventieth, and the redo is kept until the verification ends.
+_NICE, _MACHINE_TIMEOUT_S = 10, 60.0
 _MEMORY_BYTES = 256 << 20
 #: Any other failure, such as an unreachable store or a lack of memory, says nothing about the file.
 _EXIT_DAMAGED = 3
@@ -155,6 +158,14 @@ def _verify_stored(
         _verify(connection, options.lsn, options.time_us, needs_scan)
 
 
+def _exit_with_parent() -> None:
+    """Exit once no process reads the standard output, because the proof of a large file can take hours."""
+    poll = select.poll()
+    poll.register(sys.stdout, select.POLLERR | select.POLLHUP)
+    poll.poll()
+    os._exit(1)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser()
     parser.add_argument("file", type=Path)
@@ -184,4 +195,5 @@ def main() -> int:
 if __name__ == "__main__":
     hide_pandas()
     keep_files_private()
+    start_thread(_exit_with_parent, "watch-parent")
     sys.exit(main())

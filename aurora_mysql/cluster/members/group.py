@@ -22,7 +22,7 @@ from aurora_mysql.errors import ConfigError
 
 log = logging.getLogger(__name__)
 
-CHECKPOINT_TIMEOUT_S = 600.0
+MAX_CHECKPOINT_TIMEOUT_S = 86_400.0
 _START_TIMEOUT_S = 60.0
 
 
@@ -192,8 +192,10 @@ class InstanceGroup(ABC):
         return max(eligible, key=lambda m: (m.checkpoint_rank, not m.is_writer, m.candidate().lsn), default=None)
 
 
-async def request_checkpoint(worker: InstanceHandle | None, *, needs_proof: bool = False) -> Any:
+async def request_checkpoint(
+    worker: InstanceHandle | None, timeout_s: float = MAX_CHECKPOINT_TIMEOUT_S, *, needs_proof: bool = False
+) -> Any:
     """Ask `worker` to take a checkpoint. Raises ControlError."""
     if worker is None or worker.control is None:
         raise ControlError("no instance can take a checkpoint now")
-    return await worker.control.call("checkpoint", timeout_s=CHECKPOINT_TIMEOUT_S, needs_proof=needs_proof)
+    return await worker.control.call("checkpoint", timeout_s=timeout_s, needs_proof=needs_proof)

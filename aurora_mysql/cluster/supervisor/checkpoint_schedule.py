@@ -8,7 +8,7 @@ import math
 import time
 
 from aurora_mysql.cluster.fleet.fleet import Fleet
-from aurora_mysql.cluster.members.group import CHECKPOINT_TIMEOUT_S, InstanceGroup, request_checkpoint
+from aurora_mysql.cluster.members.group import MAX_CHECKPOINT_TIMEOUT_S, InstanceGroup, request_checkpoint
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.rpc import ControlError
 
@@ -20,12 +20,15 @@ _URGENT_INTERVAL_S = 5.0
 _MAX_RESTART_WAIT_S = 30.0
 #: Without new commits, a checkpoint only lets old redo expire, and its listings of a bucket cost money.
 _IDLE_BUCKET_INTERVALS = 12
+#: No redo is deleted after a request that has timed out, so a request may take several times as long as the last one.
+_MIN_TIMEOUT_S, _TIMEOUT_FACTOR = 600.0, 4
 
 
 class CheckpointSchedule:
     def __init__(self, supervisor: InstanceGroup) -> None:
         self._supervisor = supervisor
         self._last_s, self._due_s = time.monotonic(), math.inf
+        self._timeout_s = _MIN_TIMEOUT_S
         self._task: asyncio.Task[None] | None = None
         #: The writer's LSN before the last checkpoint that has succeeded.
         self._checkpointed_lsn: int | None = None
@@ -57,26 +60,36 @@ class CheckpointSchedule:
 
     async def _take(self, writer: InstanceHandle, fleet: Fleet | None) -> None:
         """Take a checkpoint, then make the writer delete the redo that is no longer needed."""
-        worker, control = self._supervisor.choose_checkpoint_worker(), writer.control
+        worker, began_s = self._supervisor.choose_checkpoint_worker(), time.monotonic()
         machine, rank = ("", 0) if fleet is None else _choose_machine(fleet, worker)
-        if control is None or (worker is None and not machine):
+        if writer.control is None or (worker is None and not machine):
             return
         needs_proof, lsn = bool(writer.heartbeat.get("checkpoint_wanted")), writer.heartbeat.get("visible_lsn")
         try:
             if fleet is not None and machine:
                 options = {"needs_proof": needs_proof} if rank else {}  # an earlier release refuses the argument
-                result = await fleet.peers[machine].call("checkpoint", CHECKPOINT_TIMEOUT_S, **options)
+                result = await fleet.peers[machine].call("checkpoint", self._timeout_s, **options)
             else:
-                result = await request_checkpoint(worker, needs_proof=needs_proof)
+                result = await request_checkpoint(worker, self._timeout_s, needs_proof=needs_proof)
         except ControlError as error:
             log.warning("checkpoint by %s failed: %s", machine or getattr(worker, "id", ""), error)
             return
-        try:
-            collect_args = {"below_lsn": result["kept_lsn"] + 1, "data_bytes": result["data_bytes"]}
-            await control.call("collect", timeout_s=CHECKPOINT_TIMEOUT_S, **collect_args)
+        finally:
+            timeout_s = _TIMEOUT_FACTOR * (time.monotonic() - began_s)
+            self._timeout_s = min(max(timeout_s, _MIN_TIMEOUT_S), MAX_CHECKPOINT_TIMEOUT_S)
+        if await self._try_collect(result["kept_lsn"] + 1, result["data_bytes"]):
             self._checkpointed_lsn = lsn
+
+    async def _try_collect(self, below_lsn: int, data_bytes: int) -> bool:
+        writer = self._supervisor.writer()  # there may have been a failover during the checkpoint
+        if writer is None or writer.control is None:
+            return False
+        try:
+            await writer.control.call("collect", timeout_s=self._timeout_s, below_lsn=below_lsn, data_bytes=data_bytes)
         except ControlError as error:
             log.warning("%s has deleted no redo after this checkpoint: %s", writer.id, error)
+            return False
+        return True
 
 
 def _choose_machine(fleet: Fleet, local: InstanceHandle | None) -> tuple[str, int]:

@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import logging
 import os
+import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TypeVar
 
 from aurora_mysql.errors import ChunkUnavailableError, StorageError
@@ -297,12 +299,16 @@ class ChunkStore:
         return self._remove(lambda _: keys, check)
 
     def _remove(self, list_keys: Callable[[BlobStore], Sequence[str]], check: Callable[[], None]) -> int:
-        removed = 0
+        removed, checking = 0, threading.Lock()
+
+        def remove(store: BlobStore, key: str) -> None:
+            with checking:
+                check()
+            store.remove(key)
+
         for store in self._stores:
             try:
-                for key in list_keys(store):
-                    check()
-                    store.remove(key)
+                for _ in map_ordered(partial(remove, store), list_keys(store), store.concurrency):
                     removed += 1
             except OSError as error:  # a later collection or sweep removes the rest
                 log.log(log_level_for(error), "chunks not collected in %s: %s", store, error)

@@ -1,6 +1,7 @@
 """Test which failures of a proof count as damage, since damage withdraws checkpoints."""
 
 import io
+import subprocess
 import sys
 from unittest.mock import Mock
 
@@ -25,3 +26,10 @@ def test_a_lack_of_resources_is_no_damage(monkeypatch, error, is_damage):
     monkeypatch.setattr("os.nice", lambda _: None)
     monkeypatch.setattr(proof, "prove_file", Mock(side_effect=error))
     assert (proof.main() in proof._DAMAGE_CODES) == is_damage
+
+
+def test_a_proof_ends_when_its_instance_is_gone():
+    command = [sys.executable, "-m", "replicas.proof", "file", "1", "1"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        process.stdout.close()  # the open input keeps the proof from finishing
+        assert process.wait(60) == 1

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
+from aurora_mysql.cluster.process.rpc import NoResponseError
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ClusterState, DataDir
 from aurora_mysql.cluster.supervisor.checkpoint_schedule import CheckpointSchedule, _choose_machine
@@ -78,3 +79,42 @@ def test_idle_cluster_with_a_bucket_takes_a_checkpoint_an_hour(tmp_path, writer,
         return [call.args[0] for call in supervisor.members["writer"].control.call.call_args_list].count("collect")
 
     assert asyncio.run(main()) == count
+
+
+def test_redo_is_deleted_after_checkpoints_that_take_an_hour(tmp_path, monkeypatch):
+    clock = Mock(return_value=0)
+    monkeypatch.setattr("aurora_mysql.cluster.supervisor.checkpoint_schedule.time", Mock(monotonic=clock))
+
+    def take(_, timeout_s, needs_proof):
+        clock.return_value += min(timeout_s, 3600)
+        if timeout_s < 3600:
+            raise NoResponseError("no answer")
+        return {"kept_lsn": 0, "data_bytes": 0}
+
+    async def main():
+        supervisor = create_supervisor(tmp_path, {}, {})
+        supervisor.members["reader"].control.call.side_effect = take
+        schedule = CheckpointSchedule(supervisor)
+        for _ in range(5):
+            schedule.start_if_due(clock() + 301, None)
+            await asyncio.sleep(0)
+        return [call.args[0] for call in supervisor.members["writer"].control.call.call_args_list]
+
+    assert asyncio.run(main()) == ["collect"] * 3
+
+
+def test_the_new_writer_deletes_the_redo_after_a_failover_during_the_checkpoint(tmp_path):
+    async def main():
+        supervisor = create_supervisor(tmp_path, {}, {})
+        old, new = supervisor.members["writer"], supervisor.members["reader"]
+
+        def fail_over(*_, **__):
+            old.is_writer, new.is_writer = False, True
+            return {"kept_lsn": 0, "data_bytes": 0}
+
+        new.control.call.side_effect = fail_over
+        CheckpointSchedule(supervisor).start_if_due(time.monotonic() + 301, None)
+        await asyncio.sleep(0)
+        return [call.args[0] for call in new.control.call.call_args_list]
+
+    assert asyncio.run(main()) == ["checkpoint", "collect"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import threading
 
 import pytest
 
@@ -149,3 +150,20 @@ def test_zones_are_not_replicated_while_the_one_with_the_data_fails(store, monke
     )
     with pytest.raises((StorageError, OSError), match="too many open files"):
         StoreRepair(store).replicate()
+
+
+def test_a_bucket_deletes_chunks_concurrently_and_only_under_the_lock():
+    bucket, both_delete, leases = FaultyBucket(), threading.Barrier(2, timeout=30), [1, 2]
+    store, remove, bucket.concurrency = ChunkStore([bucket]), bucket.remove, 2
+    for number in range(9):
+        store.put(b"%d" % number)
+    bucket.remove = lambda key: (both_delete.wait(), remove(key))
+
+    def check():
+        if not leases:
+            raise StorageError("the lock is lost")
+        leases.pop()
+
+    with pytest.raises(StorageError, match="the lock is lost"):
+        store.keep_only([], check)
+    assert len(store.list_stored()) == 7
