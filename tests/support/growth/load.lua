@@ -11,10 +11,11 @@ local PRIME = 4294967291ULL
 local kinds, done = {}, 0
 local session, first, count_file
 
+-- Without the integer quotient, keys would repeat from the 256th client's range on. It is 0 for all loaded rows.
 local function make_key(number)
    local word, hex = number % PRIME * 2654435761ULL % PRIME, {}
    for i = 1, 4 do
-      word = (word * word + number + i) % PRIME
+      word = (word * word + number + i + number / PRIME) % PRIME
       hex[i] = bit.tohex(word, 8)
    end
    return table.concat({hex[1], hex[2]:sub(1, 4), hex[2]:sub(5), hex[3]:sub(1, 4), hex[3]:sub(5) .. hex[4]}, "-")
