@@ -73,10 +73,9 @@ class CheckpointSchedule:
                 result = await request_checkpoint(worker, self._timeout_s, needs_proof=needs_proof)
         except ControlError as error:
             log.warning("checkpoint by %s failed: %s", machine or getattr(worker, "id", ""), error)
+            self._timeout_s = max(self._timeout_s, _compute_timeout_s(time.monotonic() - began_s))
             return
-        finally:
-            timeout_s = _TIMEOUT_FACTOR * (time.monotonic() - began_s)
-            self._timeout_s = min(max(timeout_s, _MIN_TIMEOUT_S), MAX_CHECKPOINT_TIMEOUT_S)
+        self._timeout_s = _compute_timeout_s(time.monotonic() - began_s)
         if await self._try_collect(result["kept_lsn"] + 1, result["data_bytes"]):
             self._checkpointed_lsn = lsn
 
@@ -85,11 +84,15 @@ class CheckpointSchedule:
         if writer is None or writer.control is None:
             return False
         try:
-            await writer.control.call("collect", timeout_s=self._timeout_s, below_lsn=below_lsn, data_bytes=data_bytes)
+            await writer.control.call("collect", timeout_s=_MIN_TIMEOUT_S, below_lsn=below_lsn, data_bytes=data_bytes)
         except ControlError as error:
             log.warning("%s has deleted no redo after this checkpoint: %s", writer.id, error)
             return False
         return True
+
+
+def _compute_timeout_s(last_request_s: float) -> float:
+    return min(max(_TIMEOUT_FACTOR * last_request_s, _MIN_TIMEOUT_S), MAX_CHECKPOINT_TIMEOUT_S)
 
 
 def _choose_machine(fleet: Fleet, local: InstanceHandle | None) -> tuple[str, int]:

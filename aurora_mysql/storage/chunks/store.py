@@ -308,8 +308,12 @@ class ChunkStore:
 
         for store in self._stores:
             try:
-                for _ in map_ordered(partial(remove, store), list_keys(store), store.concurrency):
-                    removed += 1
+                keys = list_keys(store)
+                # Markers go last, because a damaged chunk that has lost its marker would pass for an intact one.
+                for is_marker in (False, True):
+                    part = [key for key in keys if key.endswith(DAMAGED_SUFFIX) == is_marker]
+                    for _ in map_ordered(partial(remove, store), part, store.concurrency):
+                        removed += 1
             except OSError as error:  # a later collection or sweep removes the rest
                 log.log(log_level_for(error), "chunks not collected in %s: %s", store, error)
         return removed

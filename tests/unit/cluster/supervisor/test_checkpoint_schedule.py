@@ -85,7 +85,11 @@ def test_redo_is_deleted_after_checkpoints_that_take_an_hour(tmp_path, monkeypat
     clock = Mock(return_value=0)
     monkeypatch.setattr("aurora_mysql.cluster.supervisor.checkpoint_schedule.time", Mock(monotonic=clock))
 
+    disconnects = iter([False, False, False, True, False])
+
     def take(_, timeout_s, needs_proof):
+        if next(disconnects):
+            raise NoResponseError("the process disconnected")
         clock.return_value += min(timeout_s, 3600)
         if timeout_s < 3600:
             raise NoResponseError("no answer")
@@ -96,11 +100,12 @@ def test_redo_is_deleted_after_checkpoints_that_take_an_hour(tmp_path, monkeypat
         supervisor.members["reader"].control.call.side_effect = take
         schedule = CheckpointSchedule(supervisor)
         for _ in range(5):
-            schedule.start_if_due(clock() + 301, None)
+            clock.return_value += 301
+            schedule.start_if_due(clock(), None)
             await asyncio.sleep(0)
         return [call.args[0] for call in supervisor.members["writer"].control.call.call_args_list]
 
-    assert asyncio.run(main()) == ["collect"] * 3
+    assert asyncio.run(main()) == ["collect"] * 2
 
 
 def test_the_new_writer_deletes_the_redo_after_a_failover_during_the_checkpoint(tmp_path):

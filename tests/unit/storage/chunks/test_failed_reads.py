@@ -167,3 +167,11 @@ def test_a_bucket_deletes_chunks_concurrently_and_only_under_the_lock():
     with pytest.raises(StorageError, match="the lock is lost"):
         store.keep_only([], check)
     assert len(store.list_stored()) == 7
+
+
+def test_a_damaged_chunk_keeps_its_marker_if_its_deletion_fails():
+    bucket, has_removed_marker = FaultyBucket(), threading.Event()
+    store, bucket.concurrency = ChunkStore([bucket]), 2
+    bucket.remove = lambda key: has_removed_marker.set() if key.endswith(".damaged") else fail()
+    assert store.remove_objects(["chunks/aa/aa.damaged", "chunks/aa/aa"], lambda: None) == 0
+    assert not has_removed_marker.is_set()
