@@ -156,6 +156,9 @@ class BatchWriter:
         table, name = statements.table, statements.table.storage_name
         self.rows += max(deleted, inserted)
         self._indexes.prepare_growth(name, inserted - deleted)
+        self._indexes.stored_rows[name] += inserted
+        if deleted:
+            self._store.memory.reserve_for_deletes(name, deleted, self._indexes.stored_rows[name])
         if (earlier := self.deltas.get(name) or self._queued.get(name)) is not None:
             if earlier.table is table:
                 return True

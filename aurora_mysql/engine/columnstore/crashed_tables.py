@@ -23,6 +23,7 @@ _SYSTEM_ERRORS = (
     duckdb.InterruptException,
     duckdb.ConnectionException,
     duckdb.SerializationException,
+    duckdb.TransactionException,
     MemoryError,
     OSError,
 )

@@ -299,7 +299,10 @@ class ColumnStore:
         try:
             with self.memory.relaxed():
                 self._stats_cursor.execute(f"SET max_vacuum_tasks = {vacuum_tasks}")
+                has_readers = self.has_open_cursors  # an older transaction keeps the marks of deleted rows
                 self._root.execute("CHECKPOINT vol")
+                if not has_readers:
+                    self.memory.release_deletes()
         except duckdb.TransactionException as error:
             raise CheckpointBlockedError("an older transaction is open: no checkpoint until it has ended") from error
         self.file.truncate(HEADER_BYTES + self.memory.run_repeatable(lambda: self._measure_blocks("total_blocks")))

@@ -7,6 +7,7 @@ apply any redo to a file without them. engine/index_keeper.py has the rules that
 from __future__ import annotations
 
 import time
+from collections import Counter
 
 from aurora_mysql.catalog.duckdb_schema import list_lookup_keys, quote, stored_names
 from aurora_mysql.catalog.model import Catalog, Table
@@ -26,6 +27,8 @@ class LocalIndexes:
         self._store, self.large_rows = store, large_rows
         #: The approximate number of rows of each table.
         self.rows: dict[str, int] = {}
+        #: The same with the deleted rows that no checkpoint has compacted yet.
+        self.stored_rows = Counter[str]()
         self.unindexed = frozenset[str]()
         #: The large tables that have had indexes at that size. Lookups may need them, so growth doesn't drop them.
         self.kept = frozenset[str]()
@@ -40,6 +43,7 @@ class LocalIndexes:
 
     def recount(self, estimates: dict[str, int]) -> None:
         """Count the tables that seem to be small, but are large by DuckDB's `estimates`, which include deleted rows."""
+        self.stored_rows = Counter(estimates)
         for name, estimate in estimates.items():
             if estimate < self.large_rows:
                 self.rows[name] = min(self.rows.get(name, estimate), estimate)

@@ -5,6 +5,9 @@ fixed limit, one greedy query or one transaction of large rows could crash every
 
 DuckDB never evicts an index block that a lookup or a COMMIT has loaded, and a CHECKPOINT frees only the changed ones.
 Indexes therefore count for at most half of the limit, which grows by the rest, so that queries always have room.
+
+The marks of deleted rows can't be evicted either, and count as indexes do. The limit grows before a DELETE, because one
+that runs out of memory leaves marks that no ROLLBACK removes, so it can't be repeated.
 """
 
 from __future__ import annotations
@@ -27,6 +30,8 @@ _QUERY_RESERVE_BYTES = 512 << 20
 _RAISE_TIMEOUT_S, _RETRY_INTERVAL_S = 10.0, 0.01
 #: An index takes up to this much more in memory than in the file, since each of its nine node types has its own blocks.
 _INDEX_OVERHEAD_BYTES = 9 << 18
+#: Deleting one row takes a mark for each row of its vector. A mark has 8 bytes, and the rest is DuckDB's overhead.
+_VECTOR_ROWS, _MARK_BYTES = 2048, 10
 _MEASURE_INDEXES = "SELECT memory_usage_bytes FROM duckdb_memory() WHERE tag = 'ART_INDEX'"
 
 _T = TypeVar("_T")
@@ -44,7 +49,29 @@ class MemoryLimit:
         self.index_bytes = 0
         #: What running schema changes need on top of the limit. The event loop sets it, for the next restoration.
         self.reserved_bytes = 0
+        #: The deleted rows and the most memory that their marks can take, by table, and the sum of that memory.
+        self._marks: dict[str, tuple[int, int]] = {}
+        self._mark_bytes = 0
         self._set(normal_bytes)
+
+    def reserve_for_deletes(self, name: str, deleted: int, stored_rows: int) -> None:
+        """Make room for the marks of `deleted` more rows, anywhere among a table's `stored_rows`."""
+        earlier, earlier_bytes = self._marks.get(name, (0, 0))
+        deleted += earlier
+        size_bytes = _MARK_BYTES * min(deleted * _VECTOR_ROWS, stored_rows)
+        self._marks[name] = deleted, size_bytes
+        self._mark_bytes += size_bytes - earlier_bytes
+        if (target_bytes := self._compute_target_bytes()) > self._limit_bytes:
+            self._raise(target_bytes)
+
+    def release_deletes(self) -> None:
+        """Record that a checkpoint has freed the marks. The end of :meth:`relaxed` lowers the limit."""
+        self._marks, self._mark_bytes = {}, 0
+
+    def _compute_target_bytes(self) -> int:
+        needed_bytes = self.index_bytes + self._mark_bytes + self.normal_bytes // 2
+        wanted_bytes = max(self.normal_bytes, needed_bytes) + self.reserved_bytes
+        return max(self.normal_bytes, min(wanted_bytes, self._system_bytes // 2))
 
     def is_ample(self, needed_bytes: int, indexes: int) -> bool:
         """Return True if the normal limit is in effect, and has room for several times `needed_bytes`.
@@ -114,8 +141,7 @@ class MemoryLimit:
             ((self.index_bytes,),) = self._connection.execute(
                 parse_cached(self._connection, _MEASURE_INDEXES)
             ).fetchall()
-        wanted_bytes = max(self.normal_bytes, self.index_bytes + self.normal_bytes // 2) + self.reserved_bytes
-        target_bytes = max(self.normal_bytes, min(wanted_bytes, self._system_bytes // 2))
+        target_bytes = self._compute_target_bytes()
         while target_bytes < self._limit_bytes:
             try:
                 self._set(target_bytes)

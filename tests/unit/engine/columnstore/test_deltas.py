@@ -12,6 +12,7 @@ from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, Catalo
 from aurora_mysql.engine.columnstore import batch_writer
 from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
+from aurora_mysql.engine.columnstore.crashed_tables import CrashedTables
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.snapshot import end_snapshot, open_snapshot
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
@@ -165,3 +166,30 @@ def test_a_temporary_index_survives_checkpoints_after_many_deletes(store, applie
     apply(applier, TableChange(1, make_rows([-1]), (), RowsBefore()))
     found = applier.sorted_keys.fetch(store.root, ITEMS, "id", [-1, 8, 9, 200_000])
     assert applier.sorted_keys.indexes and sorted(row[0] for row in found) == [-1, 8, 200_000]
+
+
+@pytest.mark.parametrize("way", ["delta", "several deltas", "streamed"])
+def test_scattered_deletes_may_need_more_than_the_memory_limit(tmp_path, monkeypatch, caplog, way):
+    rows, get_limit = 6_000_000, "SELECT current_setting('memory_limit')"
+    if way == "streamed":
+        monkeypatch.setattr("aurora_mysql.engine.columnstore.applier.is_large", lambda _: True)
+        monkeypatch.setattr("aurora_mysql.engine.columnstore.applier.get_max_delta_bytes", lambda _: 0)
+    with closing(ColumnStore(tmp_path / "m.duckdb", threads=1, memory_limit_bytes=40 << 20, bootstrap=())) as store:
+        applier, limit = Applier(store), store.root.execute(get_limit).fetchall()
+        create(applier, ITEMS)
+        applier.indexes.drop("t1")
+        with store.memory.relaxed():
+            store.root.execute(f"INSERT INTO vol.main.t1 (id) FROM range({rows})")
+        applier.checkpoint()
+        parts = 6 if way == "several deltas" else 1
+        for part in range(parts):
+            apply(applier, TableChange(1, (), [(key,) for key in range(2000 * part, rows, 2000 * parts)]))
+            applier.merge()
+        applier.checkpoint()
+        assert store.root.execute("SELECT count(*) FROM vol.main.t1").fetchall() == [(rows - 3000,)]
+        assert store.root.execute(get_limit).fetchall() == limit and "memory_limit_bytes" not in caplog.text
+
+
+def test_a_conflict_with_the_marks_of_a_failed_delete_does_not_mark_the_table_as_crashed():
+    error = duckdb.TransactionException("Conflict on tuple deletion!")
+    assert not CrashedTables(None, range(9)).should_mark_crashed(error, range(9))
