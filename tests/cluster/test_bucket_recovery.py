@@ -214,11 +214,13 @@ def test_the_cluster_refills_its_bucket_and_leaves_another_history_alone(seaweed
             run_cli(cluster, "snapshot", "delete", "kept")
             wait_for_health(lambda problems: not problems, "the health to recover")
 
-            # A status lists nothing. The writer's check lists four directories each second.
-            before = counts["LIST"], time.monotonic()
-            for _ in range(20):
+            # A status lists nothing, but some coincide with the writer's check or the checkpoint that it has requested.
+            listings = []
+            for _ in range(100):
+                before = counts["LIST"]
                 assert ask_supervisor(cluster.data_dir, "status")["backup"]["snapshots"] == []
-            assert counts["LIST"] - before[0] <= 4 * (time.monotonic() - before[1] + 2)
+                listings.append(counts["LIST"] - before)
+            assert listings.count(0) >= 30, listings
 
             cluster.stop()
             shutil.copytree(cluster.data_dir, tmp_path / "image", ignore=shutil.ignore_patterns("*.sock"))
