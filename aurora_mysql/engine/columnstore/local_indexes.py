@@ -27,7 +27,7 @@ class LocalIndexes:
         self._store, self.large_rows = store, large_rows
         #: The approximate number of rows of each table.
         self.rows: dict[str, int] = {}
-        #: The same with the deleted rows that no checkpoint has compacted yet.
+        #: The number of rows of each table, including the deleted rows that no checkpoint has compacted yet.
         self.stored_rows = Counter[str]()
         self.unindexed = frozenset[str]()
         #: The large tables that have had indexes at that size. Lookups may need them, so growth doesn't drop them.
