@@ -365,10 +365,10 @@ impl<'a> Execution<'a, '_> {
         if lock.on_conflict == OnConflict::Skip || (lock.is_semi_consistent && !cursor.locks_gaps) {
             return Ok(());
         }
-        let index = self.open_gap_index(cursor);
+        let (index, backwards) = (self.open_gap_index(cursor), cursor.search.backwards);
         // A lock that is granted at once shows that the row's transaction has ended since, but others may remain.
         while let Some(name) =
-            context.find_incoming(table, &index, gap, |key, row| name_row(table, &lock.key, key, row))?
+            context.find_incoming(table, &index, gap, backwards, |key, row| name_row(table, &lock.key, key, row))?
         {
             self.state.charge(LOCK_WORK)?;
             acquire(context, lock, &name, mode)?;

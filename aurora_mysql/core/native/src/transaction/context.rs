@@ -265,26 +265,31 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Returns the lock of a row that another transaction has brought into a range and not committed.
+    /// Returns the lock of the first row that another transaction has brought into a range and not committed.
     ///
-    /// `name_row` receives the row's stored key and its data.
+    /// Two scans could deadlock if they waited for such rows in different orders. `name_row` receives the row's stored key and its data.
     pub fn find_incoming(
         &self,
         table: TableId,
         index: &OrderedIndex,
         range: &KeyRange,
+        backwards: bool,
         name_row: impl Fn(&[u8], &[u8]) -> Name,
     ) -> Attempt<Option<Name>> {
         let writers = self.shared.latch().list_writers(table);
+        let describe = |entry: &[u8], key: &[u8], row: &[u8]| (entry.to_vec(), name_row(key, row));
+        let mut first: Option<(Vec<u8>, Name)> = None;
         for (_, handle) in writers.iter().filter(|(owner, _)| owner.session != self.owner.session) {
             let mut other = handle.lock().unwrap();
-            if let Some(name) = other.find_incoming(table, index, range, &name_row)? {
+            if let Some((entry, name)) = other.find_incoming(table, index, range, backwards, describe)?
+                && first.as_ref().is_none_or(|(earlier, _)| (entry < *earlier) != backwards)
+            {
                 // A row that was written under a table lock has no lock. As in InnoDB, it gets the lock when it is needed.
                 self.shared.latch().locks.try_acquire(other.owner, &name, Mode::Exclusive);
-                return Ok(Some(name));
+                first = Some((entry, name));
             }
         }
-        Ok(None)
+        Ok(first.map(|(_, name)| name))
     }
 
     /// Returns the insertion of the encoded `row`, which replaces `before`, if another session's gap lock blocks it.

@@ -186,7 +186,8 @@ impl Transaction {
         })
     }
 
-    /// Passes the stored key and the data of a row that this transaction has brought into a range to `accept`.
+    /// Passes the index entry, the stored key and the data of the first row that this transaction has brought into a
+    /// range to `accept`.
     ///
     /// Declines if the caller must call again: this call has indexed only some of many rows.
     pub fn find_incoming<T>(
@@ -194,7 +195,8 @@ impl Transaction {
         table: TableId,
         index: &OrderedIndex,
         range: &KeyRange,
-        accept: impl Fn(&[u8], &[u8]) -> T,
+        backwards: bool,
+        accept: impl Fn(&[u8], &[u8], &[u8]) -> T,
     ) -> Attempt<Option<T>> {
         let Some(writes) = self.writes.get_mut(table).filter(|_| self.is_registered) else { return Ok(None) };
         let name = [b"gaps ", &index.compute_name()[..]].concat();
@@ -209,11 +211,16 @@ impl Transaction {
         let is_new = |before: Option<&[u8]>| {
             before.is_none_or(|row| index.inverted.is_some() || !range.contains(&index.encode_row(row)))
         };
-        let mut rows =
-            writes.search(Search { index: Some(&name), low: &range.start, high: &range.end, ..Search::default() })?;
+        let mut rows = writes.search(Search {
+            index: Some(&name),
+            low: &range.start,
+            high: &range.end,
+            backwards,
+            ..Search::default()
+        })?;
         while let Some(found) = rows.next()? {
             if is_new(found.change.before.as_deref()) {
-                return Ok(Some(accept(found.key(), &found.change.row)));
+                return Ok(Some(accept(found.entry(), found.key(), &found.change.row)));
             }
         }
         Ok(None)

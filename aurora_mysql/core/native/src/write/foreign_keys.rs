@@ -114,7 +114,7 @@ impl<'a> Writer<'a> {
         let range = start.clone()..[&start, &[key::END][..]].concat();
         let name = |stored: &[u8], row: &[u8]| name_row(parent.id, &parent.key.parts, stored, row);
         loop {
-            match self.context.find_incoming(parent.id, &index, &range, name) {
+            match self.context.find_incoming(parent.id, &index, &range, false, name) {
                 Ok(None) => return Ok(()),
                 Ok(Some(name)) => return self.lock(parent.id, &name, Mode::KeyShare).await.map(|_| ()),
                 Err(Declined::BulkRows) => _ = self.ask(("pause", Declined::BulkRows), self.table, &[], &[]).await?,
