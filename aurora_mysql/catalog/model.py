@@ -454,6 +454,25 @@ def parse_routine_level(table: str) -> tuple[str, str] | None:
     return kind, name
 
 
+_KeysByName = dict[str | None, set[tuple[str, str]]]
+
+
+def _index_names(earlier: _KeysByName, tables: Mapping[tuple[str, str], Table | None]) -> _KeysByName:
+    """Return a copy of `earlier` with the keys of `tables`, but without those that map to None."""
+    changed: _KeysByName = {}
+    for key, table in tables.items():
+        if (name := key[1].lower() if key[1].isascii() else None) not in changed:
+            changed[name] = set(earlier.get(name, ()))
+        if table is None:
+            changed[name].discard(key)
+        else:
+            changed[name].add(key)
+    by_name = earlier | changed
+    for name in [name for name, keys in changed.items() if not keys]:
+        del by_name[name]
+    return by_name
+
+
 @dataclass(frozen=True)
 class Catalog:
     """All definitions at one version.
@@ -494,6 +513,11 @@ class Catalog:
     @cached_property
     def tables_by_id(self) -> dict[int, Table]:
         return {**self.drafts, **{t.id: t for t in self.tables.values()}}
+
+    @cached_property
+    def table_keys_by_name(self) -> _KeysByName:
+        """The keys of the tables by lower-case name. Those whose names are not ASCII are under None."""
+        return _index_names({}, self.tables)
 
     def list_replaced(self, delta: CatalogDelta) -> list[Table]:
         """Return the tables and drafts that `delta` drops or defines anew."""
@@ -537,6 +561,8 @@ class Catalog:
                     by_id.pop(table.id, None)
                 by_id.update({table.id: table for table in new})
             new_cache["tables_by_id"] = by_id
+        if "table_keys_by_name" in old_cache:
+            new_cache["table_keys_by_name"] = _index_names(before.table_keys_by_name, delta.tables)
         if "referencing" in old_cache and not any(table.foreign_keys for table in (*removed, *new)):
             new_cache["referencing"] = old_cache["referencing"]
 

@@ -294,7 +294,6 @@ class Engine(EngineState):
             )
             self.commit_log.annotate(commit, ctx)
             if statements and commit.schema is not None:
-                await self.apply_queue.wait(self.visible_lsn)
                 lsn = await self.apply_queue.run_schema_change(commit.schema, partial(self._log_schema, commit))
             else:
                 lsn = await self._log_schema(commit)

@@ -57,3 +57,17 @@ def identity_cache(*, entries: int) -> Callable[[Callable[[_Key], _Value]], Call
         return call
 
     return decorate
+
+
+def attribute_cache(function: Callable[[_Key], _Value]) -> Callable[[_Key], _Value]:
+    """Cache a function of one immutable object in that object, as `cached_property` does for a method."""
+    name = f"{function.__module__}.{function.__qualname__}"
+
+    @wraps(function)
+    def call(key: _Key) -> _Value:
+        results: dict[str, _Value] = key.__dict__
+        if name not in results:
+            results[name] = function(key)
+        return results[name]
+
+    return call

@@ -1,7 +1,8 @@
 """The applier applies commits to the column store in LSN order. No other code changes the DuckDB file.
 
 It runs on its own thread. Each batch of commits is one DuckDB transaction that also advances `applied_lsn`, so a crash
-leaves the file at a commit boundary. The changes of large tables may stay in deltas until the next checkpoint.
+leaves the file at a commit boundary. The file changes only at a checkpoint, so the metadata is written only then,
+and the changes of large tables may stay in deltas until then.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
+from aurora_mysql.engine.columnstore.schema_statements import find_drops, list_dropped, may_copy_rows
 from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
@@ -42,10 +44,12 @@ log = logging.getLogger(__name__)
 
 #: Small commits processed before yielding the GIL (a few hundred microseconds of work).
 _COMMITS_PER_YIELD = 64
-#: DuckDB's unevictable memory is measured after this many applied rows, a schema change or new index blocks.
-_ROWS_PER_MEMORY_CHECK = 5000
+#: DuckDB's unevictable memory is measured after this many applied rows or changed tables, or new index blocks.
+_ROWS_PER_MEMORY_CHECK, _TABLES_PER_MEMORY_CHECK = 5000, 4
 #: DuckDB's free memory is checked before committing a larger batch.
 _LARGE_BATCH_ROWS, _LARGE_BATCH_BYTES = 10_000, 1 << 20
+#: A schema change of tables with at most this many rows needs no check of the memory.
+_SMALL_TABLE_ROWS = 1000
 #: Scattered updates make all row groups due for compaction at once, and rewriting them together would double the file.
 #: A task rewrites up to three row groups, and frees at least one.
 _ROWS_PER_VACUUM_TASK, _MAX_VACUUM_TASKS = 200_000, 3
@@ -72,6 +76,12 @@ def _measure_tables(commits: Sequence[Commit]) -> Counter[int]:
     return sizes
 
 
+def _get_table(catalog: Catalog, table_id: int) -> Table:
+    if (table := catalog.tables_by_id.get(table_id)) is None:
+        raise StorageError(f"the redo names table id {table_id}, which the catalog does not have")
+    return table
+
+
 class Applier:
     """Applies commits. `applied_lsn` is always that of the last commit in DuckDB, and `catalog` matches it."""
 
@@ -91,11 +101,10 @@ class Applier:
         self._layouts: dict[int, RowStatements] = {}
         upgrade_keys(column_store, self.catalog)
         self.irregular_values = IrregularValues(column_store.meta("odd_values"))
-        self._stored_irregular_version = self.irregular_values.version
         self.case_stats = CaseStats(column_store.meta("letter_cases"))
-        self._stored_case_version = self.case_stats.version
         self.crashed = CrashedTables(column_store.meta("crashed_tables"), failed_before)
-        self._stored_crashed_ids = self.crashed.ids
+        #: The encoded AUTO_INCREMENT state, if a batch has changed it.
+        self._counters: bytes | None = None
         self.indexes = LocalIndexes(column_store, self.catalog, large_rows)
         self.sorted_keys = SortedKeys(column_store)
         #: The tables that the open transaction has changed.
@@ -112,6 +121,7 @@ class Applier:
         #: DuckDB's unevictable memory at the last measurement, and right after the last checkpoint.
         self.unevictable_bytes = self._baseline_bytes = 0
         self._rows_at_memory_check = 0
+        self._unmeasured_tables: set[int] = set()
         #: The schema change that was executed in the open transaction and is not committed yet.
         self._staged_change: SchemaChange | None = None
 
@@ -228,9 +238,6 @@ class Applier:
     def _roll_back(self) -> None:
         self._staged_change = None
         self._column_store.roll_back()
-        for layout in self._layouts.values():
-            self._column_store.memory.run_repeatable(layout.close)
-        self._layouts.clear()
 
     def _describe_failure(self, error: Exception, last_lsn: int, first_lsn: int = sys.maxsize) -> UnappliableError:
         first_lsn = min([first_lsn, last_lsn, *(delta.first_lsn for delta in self.deltas.values())])
@@ -245,6 +252,7 @@ class Applier:
             store, self.indexes, self.sorted_keys, lambda id_: self._layout(catalog, id_), lsns.start, batch.streamed
         )
         self._changed_tables.clear()
+        drops = find_drops(commits)
         try:
             if self._staged_change is None:
                 con.execute(parse_cached(con, "BEGIN"))
@@ -254,34 +262,26 @@ class Applier:
                 if commit.schema is not None:
                     writer.finish(None)
                     catalog = self._change_schema(catalog, commit.schema)
+                changes = [one for one in commit.changes if one.table_id not in self.crashed.ids]
+                if drops:
+                    changes = [
+                        one
+                        for one in changes
+                        if drops.get(_get_table(catalog, one.table_id).storage_name, 0) <= commit.lsn
+                    ]
                 if commit.lsn in batch.large:
-                    writer.add_large([one for one in commit.changes if one.table_id not in self.crashed.ids])
+                    writer.add_large(changes)
                     continue
-                for change in commit.changes:
-                    if change.table_id not in self.crashed.ids:
-                        writer.add(change)
+                for change in changes:
+                    writer.add(change)
             # A delta has the columns of one definition, so a table that has drafts keeps none.
             merged = {*batch.merged, *(draft.storage_name for draft in catalog.drafts.values())}
             # Only the batch that has a rejected row can mark its table as crashed.
             writer.finish(None if self.crashed.may_fail_again(lsns.start) else merged)
-            metadata: dict[str, bytes] = {}
-            crashed = self.crashed.ids & catalog.tables_by_id.keys()
-            if crashed != self._stored_crashed_ids:
-                metadata["crashed_tables"] = msgpack.packb(sorted(crashed))
-            irregular_version = self.irregular_values.version
-            if irregular_version != self._stored_irregular_version:
-                metadata |= self.irregular_values.to_metadata(catalog.tables_by_id)
-            case_version = self.case_stats.version
-            if case_version != self._stored_case_version:
-                metadata["letter_cases"] = self.case_stats.encode(catalog.tables_by_id)
-            if batch.counters is not None:
-                metadata["counters"] = batch.counters
-            if metadata:
-                store.put_meta(metadata)
             # Avoid UPDATE: DuckDB can't checkpoint while an open transaction may need the old value.
             con.execute(parse_cached(con, "DELETE FROM vol.main.aurora_applied"))
             con.execute(parse_cached(con, "INSERT INTO vol.main.aurora_applied VALUES ($1)"), [commits[-1].lsn])
-            index_bytes = memory.index_bytes
+            index_bytes, store.has_old_metadata = memory.index_bytes, True
             self._commit(writer, may_lack_memory=self._may_lack_memory(batch, writer))
         except Exception as error:
             self._roll_back()
@@ -296,19 +296,28 @@ class Applier:
             memory.run_repeatable(partial(self.indexes.reload, self.catalog))
             return False
         self._staged_change = None
-        self.crashed.ids = self._stored_crashed_ids = crashed
-        self._stored_irregular_version, self._stored_case_version = irregular_version, case_version
-        catalog_changes, self.catalog = catalog is not self.catalog, catalog
+        self.crashed.ids = self.crashed.ids & catalog.tables_by_id.keys()
+        self.catalog, self._counters = catalog, batch.counters or self._counters
         self.applied_lsn = commits[-1].lsn
         self.applied_time_us = commits[-1].commit_time_us
         self.rows_since_checkpoint += writer.rows
         self.rows_applied += writer.rows
         self.batches += 1
+        self._unmeasured_tables.update(self._changed_tables)
+        if any(commit.schema and may_copy_rows(commit.schema) for commit in commits):
+            self.indexes.stored_rows = Counter(memory.run_repeatable(store.table_rows))
         has_many_rows = self.rows_applied - self._rows_at_memory_check >= _ROWS_PER_MEMORY_CHECK
-        if catalog_changes or has_many_rows or memory.index_bytes > index_bytes:
-            self._rows_at_memory_check = self.rows_applied
+        has_many_tables = len(self._unmeasured_tables) >= _TABLES_PER_MEMORY_CHECK
+        if has_many_rows or has_many_tables or memory.index_bytes > index_bytes or self._alters_large_table(commits):
+            self._rows_at_memory_check, self._unmeasured_tables = self.rows_applied, set()
             self.unevictable_bytes = self._column_store.unevictable_bytes()
         return True
+
+    def _alters_large_table(self, commits: Sequence[Commit]) -> bool:
+        """Return True if a schema change among `commits` may need memory for many rows."""
+        changes = [commit.schema for commit in commits if commit.schema is not None and commit.schema.statements]
+        rows = [self.indexes.stored_rows[table.storage_name] for one in changes for table in one.delta.defined_tables]
+        return sum(rows) > _SMALL_TABLE_ROWS or any(map(may_copy_rows, changes))
 
     def _may_lack_memory(self, batch: _Batch, writer: BatchWriter) -> bool:
         """Return True if the COMMIT may exceed the memory limit.
@@ -321,7 +330,7 @@ class Applier:
         indexed = [table for table in self._changed_tables.values() if table.storage_name not in self.indexes.unindexed]
         commits, indexes = batch.commits, sum([len(table.indexes) + (table.primary is None) for table in indexed])
         is_big = writer.rows > _LARGE_BATCH_ROWS or batch.large_bytes + writer.merged_bytes > _LARGE_BATCH_BYTES
-        if is_big or any([commit.schema is not None for commit in commits]):
+        if is_big or self._alters_large_table(commits):
             return not self._column_store.has_headroom(indexes)
         needed_bytes = self.unevictable_bytes + sum([commit.size_bytes for commit in commits])
         return not self._column_store.memory.is_ample(needed_bytes, indexes)
@@ -347,17 +356,33 @@ class Applier:
         A checkpoint drops deleted rows only if no open transaction predates the last commit, so the caller may want to
         wait between this call and :meth:`checkpoint`.
         """
+        store, tables = self._column_store, self.catalog.tables_by_id
         if self._prepared_lsn == self.applied_lsn:
             return
         self.merge()
-        con = self._column_store.root
-        with self._column_store.file.waiting_out_outages(), self._column_store.memory.relaxed():
-            con.execute("BEGIN")
-            self._column_store.put_meta({"commit_time_us": self.applied_time_us.to_bytes(8, "little")})
+        metadata = self.irregular_values.to_metadata(tables) | {
+            "commit_time_us": self.applied_time_us.to_bytes(8, "little"),
+            "crashed_tables": msgpack.packb(sorted(self.crashed.ids)),
+            "letter_cases": self.case_stats.encode(tables),
+        }
+        if self._counters is not None:
+            metadata["counters"] = self._counters
+        with store.file.waiting_out_outages(), store.memory.relaxed():
+            store.root.execute("BEGIN")
+            store.put_meta(metadata)
             if self._stored_catalog_version != self.catalog.version:
-                self._column_store.put_catalog(self.catalog)
-            con.execute("COMMIT")
+                store.put_catalog(self.catalog)
+            store.root.execute("COMMIT")
         self._stored_catalog_version, self._prepared_lsn = self.catalog.version, self.applied_lsn
+        store.has_old_metadata = False
+
+    def prepare_close(self) -> None:
+        """Let the file keep the applied commits when it is closed, unless that would take a merge."""
+        if self._column_store.has_old_metadata and not self.deltas and self._staged_change is None:
+            try:
+                self.prepare_checkpoint()
+            except duckdb.Error as error:
+                log.info("the DuckDB file stays at its last checkpoint (%s)", type(error).__name__)
 
     def checkpoint(self) -> int:
         """Write all applied commits to the file, update `checkpointed_time_us`, and return the file's LSN.
@@ -400,15 +425,12 @@ class Applier:
 
     def _layout(self, catalog: Catalog, table_id: int) -> RowStatements:
         layout = self._layouts.get(table_id)
-        table = catalog.tables_by_id.get(table_id)
-        if table is None:
-            raise StorageError(f"the redo names table id {table_id}, which the catalog does not have")
-        self._changed_tables[table_id] = table
+        table = self._changed_tables[table_id] = _get_table(catalog, table_id)
         if layout is None or layout.table is not table:
             if layout is not None:
                 layout.close()
             layout = self._layouts[table_id] = RowStatements(
-                self._column_store.root, table, self.irregular_values, self.case_stats
+                self._column_store, table, self.irregular_values, self.case_stats
             )
         return layout
 
@@ -417,7 +439,7 @@ class Applier:
             for statement in change.statements:
                 self._column_store.root.execute(statement)
         after = catalog.apply(change.delta)
-        self._column_store.add_catalog_change(change.delta, after.version)
+        self._unmeasured_tables.update(table.id for table in change.delta.defined_tables)
         dropped = catalog.list_replaced(change.delta)
         for table in change.delta.defined_tables:
             if table.id in change.delta.drafts:  # a draft replaces no table yet
@@ -427,12 +449,11 @@ class Applier:
                 self._init_value_stats(table, dropped, change.statements)
                 if table.is_rebuild:  # a later drop would block checkpoints for as long as ALTER TABLE reads
                     self.indexes.drop(table.storage_name)
-        if gone := {table.storage_name for table in dropped}:
-            for name in gone.difference([table.storage_name for table in after.tables_by_id.values()]):
-                self.indexes.forget(name)
         for table in dropped:
             if table.id not in after.tables_by_id:
                 self.case_stats.forget(table.id)
-        for table_id in [id_ for id_ in self._layouts if id_ not in after.tables_by_id]:
-            self._layouts.pop(table_id).close()
+                if (layout := self._layouts.pop(table.id, None)) is not None:
+                    layout.close()
+        for name in list_dropped(change):
+            self.indexes.forget(name)
         return after

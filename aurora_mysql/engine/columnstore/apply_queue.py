@@ -18,6 +18,7 @@ from typing import TypeVarTuple
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.schema_statements import ignores_rows
 from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.errors import CheckpointBlockedError, StorageError
@@ -272,13 +273,17 @@ class ApplyQueue:
         """Stage a schema change in DuckDB, log it by calling `commit`, apply it, and return its LSN.
 
         Every instance applies the log, now and at each recovery, so a logged statement that DuckDB rejects would stop
-        them all permanently. The change is therefore tried first. All data that it reads must already be applied.
+        them all permanently. The change is therefore tried first.
 
         Raises:
             duckdb.Error: if DuckDB rejects the change, which is then not logged.
             StorageError: if the applier has stopped.
         """
         run = partial(asyncio.get_running_loop().run_in_executor, self._thread)
+        # A few earlier rows can join the change's transaction, which skips those of the tables that it drops.
+        has_few_rows = self.pending_rows <= self._options.apply_soon_rows
+        if self.pending and not (has_few_rows and ignores_rows(change) and not any(one.schema for one in self.pending)):
+            await self.wait(self.pending[-1].lsn)
         async with self._lock_for_schema_change():
             if self._failure is not None:
                 raise StorageError("the applier has stopped") from self._failure
@@ -360,6 +365,8 @@ class ApplyQueue:
         if self._task is not None:
             await self._task
         await asyncio.gather(*self._jobs)
+        if self._failure is None:
+            self._thread.submit(self._applier.prepare_close).result()
         self._thread.shutdown(wait=True)
         self._fail_waiters(StorageError("the instance is shutting down"))
 

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
-import duckdb
 import pyarrow as pa
 
 from aurora_mysql.catalog.duckdb_schema import quote, stored_names
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import NetChange
+from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import STEP, Delta, build_net_rows, match_keys
 from aurora_mysql.engine.columnstore.statement_cache import evict_statement, parse_cached
 from aurora_mysql.engine.keys import Key, project_normalized
@@ -32,47 +31,33 @@ def _can_be_listed(keys: Sequence[Key]) -> bool:
 
 
 class _ArrowSource:
-    """A replaceable Arrow table, registered with DuckDB only once because registering costs as much as a statement."""
+    """Passes Arrow tables of one schema to the applier's statements, which read them under `name`."""
 
-    def __init__(self, con: duckdb.DuckDBPyConnection, name: str, empty: Any) -> None:
-        self._con, self.name = con, name
-        self._empty = self._content = empty
-        con.register(name, self)
+    def __init__(self, store: ColumnStore, schema: pa.Schema) -> None:
+        self._con, self._slot, self._schema, self.name = store.root, store.input, schema, store.input.name
 
-    def __arrow_c_schema__(self) -> Any:
-        return self._empty.schema.__arrow_c_schema__()
-
-    def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
-        return self._content.__arrow_c_stream__(requested_schema)
-
-    def run(self, sql: str, content: Any, *parameters: int) -> None:
-        """Execute `sql`, which reads `content` under the registered name."""
-        schema = self._empty.schema
-        # DuckDB assumes that the data matches the registered schema.
-        self._content = content if content.schema.equals(schema) else content.cast(schema)
+    def run(self, sql: str, content: pa.Table, *parameters: int) -> None:
+        self._slot.table = content if content.schema.equals(self._schema) else content.cast(self._schema)
         try:
             self._con.execute(parse_cached(self._con, sql), parameters)
         finally:
-            self._content = self._empty
-
-    def close(self) -> None:
-        self._con.unregister(self.name)
+            self._slot.clear()
 
 
 class RowStatements:
     """The INSERT and DELETE statements for one table definition. Inserts also update the value statistics."""
 
     def __init__(
-        self, con: duckdb.DuckDBPyConnection, table: Table, irregular_values: IrregularValues, case_stats: CaseStats
+        self, store: ColumnStore, table: Table, irregular_values: IrregularValues, case_stats: CaseStats
     ) -> None:
         self.table = table
         self._key_projections = [
             project_normalized(table, table.key_positions, is_whole_row=it) for it in (True, False)
         ]
         self.arrow = ArrowLayout(table, irregular_values, case_stats)
-        self._con = con
-        self._rows = _ArrowSource(con, f"aurora_apply_rows_{table.id}", self.arrow.rows([]))
-        self._keys = _ArrowSource(con, f"aurora_apply_keys_{table.id}", self.arrow.keys([]))
+        self._con = store.root
+        self._rows = _ArrowSource(store, self.arrow.rows([]).schema)
+        self._keys = _ArrowSource(store, self.arrow.keys([]).schema)
         name, stored = f"vol.main.{table.storage_name}", stored_names(table)
         key_names = [f"{table.storage_name}.{quote(stored[n])}" for n in self.arrow.key_names]
         columns = ", ".join(quote(stored[n]) for n in [*self.arrow.names, *self.arrow.hidden_names])
@@ -156,8 +141,6 @@ class RowStatements:
         self._con.execute(f"DROP TABLE {self._queue}")
 
     def close(self) -> None:
-        """Unregister the Arrow sources and evict the statements from the cache."""
-        self._rows.close()
-        self._keys.close()
+        """Evict the statements from the cache."""
         for sql in (self._insert, self._delete_one, self._delete):
             evict_statement(sql)

@@ -19,11 +19,14 @@ _MAX_SLOT_ROWS = 2048
 _EMPTY = pa.table({"unused": pa.array([], pa.int64())})
 
 
-class _Slot:
+class Slot:
     """Exports its current table through Arrow's PyCapsule interface. DuckDB reads the schema for each query."""
 
-    def __init__(self, number: int) -> None:
-        self.name, self.table = f"aurora_slot_{number}", _EMPTY
+    def __init__(self, name: str) -> None:
+        self.name, self.table = name, _EMPTY
+
+    def clear(self) -> None:
+        self.table = _EMPTY
 
     def __arrow_c_schema__(self) -> Any:
         return self.table.schema.__arrow_c_schema__()
@@ -37,7 +40,7 @@ class ArrowSlots:
 
     def __init__(self, cursor: duckdb.DuckDBPyConnection) -> None:
         self.cursor = cursor
-        self._slots: list[_Slot] = []
+        self._slots: list[Slot] = []
         #: The number of the slot for each name in this transaction. That slot may not exist yet.
         self._numbers: dict[str, int] = {}
         self._registered: set[str] = set()
@@ -57,9 +60,9 @@ class ArrowSlots:
         while self._registered:
             self.cursor.unregister(self._registered.pop())
         for slot in self._slots:
-            slot.table = _EMPTY
+            slot.clear()
         for number in range(len(self._slots), min(len(self._numbers), _MAX_SLOTS)):
-            slot = _Slot(number)
+            slot = Slot(f"aurora_slot_{number}")
             self.cursor.register(slot.name, slot)
             self._slots.append(slot)
         self._numbers.clear()

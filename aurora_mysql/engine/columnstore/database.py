@@ -27,17 +27,17 @@ import duckdb
 
 from aurora_mysql.catalog.collations.keys import evaluate_key_call
 from aurora_mysql.catalog.column_conversion import mysql_convert
-from aurora_mysql.catalog.model import Catalog, CatalogDelta
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.columnstore import filesystem
-from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots
+from aurora_mysql.engine.columnstore.arrow_slots import ArrowSlots, Slot
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.eviction_queues import EvictionQueues
 from aurora_mysql.engine.columnstore.memory_limit import MemoryLimit
 from aurora_mysql.engine.columnstore.scan_counters import ScanCounters
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.errors import CheckpointBlockedError
-from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
+from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.geometry import HEADER_BYTES
 
@@ -47,7 +47,7 @@ log = logging.getLogger(__name__)
 Bootstrap = Callable[[duckdb.DuckDBPyConnection], None]
 
 
-#: Prefix of the `aurora_meta` keys that hold catalog changes since the last checkpoint.
+#: Prefix of the `aurora_meta` keys under which earlier releases stored the changes after the full catalog.
 _CATALOG_DELTA_PREFIX = "catalog+"
 #: A threshold that disables automatic checkpoints, since the file is frozen between explicit ones.
 _NO_AUTO_CHECKPOINT = "1TB"
@@ -84,6 +84,8 @@ class ColumnStore:
         self.deltas: Mapping[str, Delta] = {}
         #: True while a checkpoint could claim commits that the tables lack.
         self.may_lack_rows = False
+        #: True while `aurora_meta` is older than the tables, so that the file must not be checkpointed.
+        self.has_old_metadata = False
         #: Held while a COMMIT changes `deltas`, and while a snapshot that needs the matching ones begins.
         self.delta_lock = threading.Lock()
         self.file = file or BlockFile(path, root)
@@ -146,6 +148,9 @@ class ColumnStore:
         #: Borrow time of each cursor by its `id`, oldest first.
         self._borrowed: dict[int, float] = {}
         self._slots: dict[int, ArrowSlots] = {}
+        #: The rows or keys that a statement of the applier reads.
+        self.input = Slot("aurora_apply_input")
+        connection.register(self.input.name, self.input)
         self.choose_prefetch(has_lookups=False)
 
     @property
@@ -197,11 +202,6 @@ class ColumnStore:
         """Store the full catalog and drop the incremental changes, in the applier's open transaction."""
         self._root.execute(f"DELETE FROM vol.main.aurora_meta WHERE k LIKE '{_CATALOG_DELTA_PREFIX}%'")
         self.put_meta({"catalog": encode_catalog(catalog)})
-
-    def add_catalog_change(self, delta: CatalogDelta, version: int) -> None:
-        """Store only the delta that led to catalog `version`, in the applier's open transaction."""
-        change = [f"{_CATALOG_DELTA_PREFIX}{version:020}", encode_delta(delta)]
-        self._execute_cached("INSERT INTO vol.main.aurora_meta VALUES ($1, $2)", change)
 
     def unevictable_bytes(self) -> int:
         """Return the memory of indexes and rows that only a checkpoint can free. Call on the applier thread."""
@@ -293,7 +293,7 @@ class ColumnStore:
             CheckpointHeldUpError: while an open transaction predates a schema change, or if the disk is too full. A
                 checkpoint that fails halfway would leave DuckDB unusable.
         """
-        assert not self.deltas, "a checkpoint has all changes up to its LSN"
+        assert not (self.deltas or self.has_old_metadata), "a checkpoint has all changes up to its LSN"
         if shutil.disk_usage(self.path.parent).free < self.unevictable_bytes() + _CHECKPOINT_BYTES:
             raise CheckpointBlockedError("the disk is full: not enough space for a checkpoint")
         try:
@@ -309,12 +309,12 @@ class ColumnStore:
         self.memory.run_repeatable(self._eviction_queues.purge)
 
     def close(self) -> None:
-        """Close the file. It reverts to its last checkpoint if a delta is not merged, or DuckDB has failed."""
+        """Close the file. It reverts to its last checkpoint if it lacks a delta or metadata, or DuckDB has failed."""
         with self._pool_lock:
             for cursor in self._pool:
                 cursor.close()
             self._pool.clear()
-        if not self.may_lack_rows:
+        if not (self.may_lack_rows or self.has_old_metadata):
             try:
                 self._stats_cursor.execute("SET max_vacuum_tasks = 0; CHECKPOINT vol")
             except duckdb.Error as error:

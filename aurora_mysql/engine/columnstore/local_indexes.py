@@ -89,4 +89,5 @@ class LocalIndexes:
 
     def forget(self, name: str) -> None:
         self.rows.pop(name, None)
+        self.stored_rows.pop(name, None)
         self.unindexed, self.kept = self.unindexed - {name}, self.kept - {name}

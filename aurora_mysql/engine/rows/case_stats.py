@@ -60,8 +60,6 @@ class CaseStats:
 
     def __init__(self, packed: bytes | None) -> None:
         self._tables: dict[int, list[int]] = {} if packed is None else msgpack.unpackb(packed, strict_map_key=False)
-        #: Incremented on every change.
-        self.version = 0
         #: Incremented when a plan's assumption has become false, which invalidates all cached plans.
         self.generation = 0
 
@@ -82,7 +80,6 @@ class CaseStats:
 
     def add_table(self, table: Table) -> None:
         self._tables[table.id] = [0] * len(table.columns)
-        self.version += 1
 
     def forget(self, table_id: int) -> None:
         self._tables.pop(table_id, None)
@@ -123,7 +120,6 @@ class CaseStats:
         flags = known[column] | _detect_cases(texts, known[column])
         if flags != known[column]:
             known[column] = flags
-            self.version += 1
 
     def encode(self, tables: Collection[int]) -> bytes:
         """Encode the statistics of `tables` for the DuckDB file."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from sqlglot import exp
 
@@ -10,6 +10,7 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
 from aurora_mysql.sql.bound_tree.queries import BoundTable, SystemTableRead
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
@@ -24,7 +25,7 @@ _FIELDS = {
     "table_name": "table",
 }
 #: DuckDB runs a query that reads more rows of a system table.
-_MAX_LOADED_ROWS = 2000
+_MAX_LOADED_ROWS = 10_000
 
 
 def use_system_table(context: BindContext, relation: object) -> SystemTableUse:
@@ -45,19 +46,38 @@ def push_down_names(condition: exp.Expression, scope: Scope, tables: Sequence[Bo
     """Record the names that a bound WHERE clause requires, so that rows of other objects are not generated.
 
     This also holds on the nullable side of an outer join, because an equality rejects the rows that are all NULL.
+    A join passes a name on to the columns that it equates with it, unless it keeps their rows without a match.
     """
     uses = {t.relation: t.use for t in tables if isinstance(t, SystemTableRead) and t.use.relation.filtered_rows}
-    for node in conjuncts(condition) if uses else ():
-        if type(node) is not exp.EQ:
-            continue
-        for side, value in ((node.this, node.expression), (node.expression, node.this)):
-            if type(side) is not exp.Column or side.name.lower() not in _FIELDS:
-                continue
-            column, source = scope.find(side.name, side.table, side.db), _try_name_source(value)
-            if column is None or column.relation is None or source is None:
-                continue
-            if (use := uses.get(column.relation)) is not None:
-                use.names[_FIELDS[side.name.lower()]] = source
+    if not uses:
+        return
+    equalities = list(_list_equalities(condition, scope))
+    for join in scope.joins:
+        joined = [*join.using, *((b, a) for a, b in join.using), *_list_equalities(join.on, join.scope)]
+        equalities += [pair for pair in joined if not join.optional or pair[0].relation in join.optional]
+    required: dict[RelationColumn, NameSource] = {}
+    for _ in uses:  # each round reaches at least one more table
+        for column, value in equalities:
+            source = required.get(value) if isinstance(value, RelationColumn) else value
+            if source is not None and column.relation in uses and (field := _FIELDS.get(column.name.lower())):
+                required[column] = uses[column.relation].names[field] = source
+
+
+def _list_equalities(
+    condition: exp.Expression | None, scope: Scope
+) -> Iterator[tuple[RelationColumn, RelationColumn | NameSource]]:
+    """Yield each column of object names that `condition` equates with a name or another such column."""
+
+    def find(node: exp.Expression) -> RelationColumn | None:
+        if type(node) is exp.Column and node.name.lower() in _FIELDS:
+            return scope.find(node.name, node.table, node.db)
+        return None
+
+    for node in () if condition is None else conjuncts(condition):
+        if type(node) is exp.EQ:
+            for side, other in ((node.this, node.expression), (node.expression, node.this)):
+                if (column := find(side)) is not None and (value := find(other) or _try_name_source(other)) is not None:
+                    yield column, value
 
 
 def _try_name_source(node: exp.Expression) -> NameSource | None:

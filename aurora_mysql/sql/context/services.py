@@ -187,8 +187,6 @@ class InstanceServices:
     #: The last ANALYZE TABLE on this instance, by table id.
     analyses: dict[int, TableAnalysis] = field(default_factory=dict)
     cardinalities: Cardinalities = field(default_factory=Cardinalities)
-    #: The column store's row counts by storage name, after the applied and checkpointed LSN at which they were read.
-    stored_rows: tuple[tuple[int, int], dict[str, int]] | None = None
     #: The names of read_only and the other modes that are on. Unlike the variables, any thread may read it.
     active_modes: tuple[str, ...] = ()
     certificate: Certificate | None = None

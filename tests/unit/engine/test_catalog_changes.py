@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-from aurora_mysql.catalog.duckdb_schema import create_table_statements
-from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table
 from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.engine import Engine
 from tests.support.engine_world import LINES, World, with_world
@@ -29,41 +30,46 @@ def meta_bytes(engine: Engine) -> int:
     return int(rows[0][0])
 
 
-def test_schema_change_writes_only_its_delta(tmp_path: Path) -> None:
-    async def work(world: World) -> None:
-        await create(world, 10, 500)
-        await world.engine.checkpoint()
-        whole = meta_bytes(world.engine)
-        await create(world, 600, 1)
-        assert meta_bytes(world.engine) - whole < whole / 100
-
-    with_world(tmp_path, work)
+def read_stored(engine: Engine, directory: Path) -> tuple[Catalog, int]:
+    """Return the catalog and the LSN that a crash would leave in the file."""
+    directory.mkdir()
+    (directory / "file.duckdb").write_bytes(engine.column_store.path.read_bytes())
+    with closing(ColumnStore(directory / "file.duckdb", threads=1, memory_limit_bytes=64 << 20, bootstrap=())) as found:
+        return found.catalog(), found.applied_lsn()
 
 
-def test_catalog_is_complete_after_any_duckdb_checkpoint(tmp_path: Path) -> None:
-    """DuckDB checkpoints by itself after large transactions."""
+def test_only_a_checkpoint_stores_the_catalog(tmp_path: Path) -> None:
+    """The metadata would be too old if DuckDB checkpointed by itself, as by default after large transactions."""
 
     async def work(world: World) -> None:
         engine = world.engine
-        for first in (10, 20, 30):
-            await create(world, first, 2)
-            if first == 20:
-                await engine.checkpoint()
-        for dropped in (table(10), table(31)):
-            delta = CatalogDelta(tables={(dropped.database, dropped.name): None})
-            await engine.commit_schema(world.session(), delta, ())
-        assert engine.column_store.catalog() == engine.catalog
-        engine.column_store.root.execute("CHECKPOINT vol")
-        copy = tmp_path / "copy" / "file.duckdb"
-        copy.parent.mkdir()
-        copy.write_bytes(engine.column_store.path.read_bytes())
-        found = ColumnStore(copy, threads=1, memory_limit_bytes=64 << 20, bootstrap=())
-        try:
-            assert found.catalog() == engine.catalog
-        finally:
-            found.close()
+        await create(world, 10, 2, stored=True)
+        checkpointed = engine.catalog, await engine.checkpoint()
+        stored_bytes = meta_bytes(engine)
+        await create(world, 20, 2, stored=True)
+        fill = "CREATE TABLE vol.main.filler AS SELECT hash(range) FROM range(3000000)"
+        await engine.apply_queue.run(engine.column_store.root.execute, fill)
+        assert meta_bytes(engine) == stored_bytes
+        assert read_stored(engine, tmp_path / "before") == checkpointed
+        await engine.checkpoint()
+        assert read_stored(engine, tmp_path / "after") == (engine.catalog, engine.visible_lsn)
 
     with_world(tmp_path, work)
+
+
+def test_rows_of_a_dropped_table_are_not_applied(tmp_path: Path) -> None:
+    async def work(world: World) -> None:
+        engine = world.engine
+        await create(world, 10, 2, stored=True)
+        dropped, kept = engine.catalog.tables_by_id[10], engine.catalog.tables_by_id[11]
+        await world.put(dropped, (1, 2, 3))
+        await world.put(kept, (1, 2, 3))
+        delta = CatalogDelta(tables={(dropped.database, dropped.name): None})
+        await engine.commit_schema(world.session(), delta, drop_table_statements([dropped]), lock=[dropped])
+        assert engine._applier.rows_applied == 1
+        assert engine.column_store.root.execute("FROM vol.main.t11").fetchall() == [(1, 2, 3)]
+
+    with_world(tmp_path, work, apply_interval_s=600)
 
 
 def test_memory_pressure_triggers_a_checkpoint(tmp_path: Path) -> None:

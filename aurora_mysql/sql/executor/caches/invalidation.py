@@ -12,8 +12,8 @@ _Definition = TypeVar("_Definition")
 
 #: A change that affects more objects than this invalidates all plans, because each name is searched in each text.
 _MAX_NAMES = 64
-#: Databases that expose the definitions of other objects.
-_SYSTEM_DATABASES = ("information_schema", "performance_schema", "mysql", "sys")
+#: Databases that expose other objects. The queries of information_schema read the catalog only when they run.
+_SYSTEM_DATABASES = ("performance_schema", "mysql", "sys")
 
 
 def list_affected_names(before: Catalog, after: Catalog) -> tuple[str, ...] | None:

@@ -25,8 +25,7 @@ async def analyze_table(table: Table, services: InstanceServices, ctx: SessionCo
         raise map_duckdb_error(error) from error
     finally:
         await tx.rollback()
-    stored_rows = engine.column_store.table_rows().get(table.storage_name, 0)
-    services.stored_rows = None  # Estimates must not combine the analysis with older counts.
+    stored_rows = engine.local_indexes.stored_rows[table.storage_name]
     existing = engine.catalog.tables_by_id
     services.analyses = {table_id: kept for table_id, kept in services.analyses.items() if table_id in existing}
     services.analyses[table.id] = TableAnalysis(rows, stored_rows, time.time_ns() // 1000)

@@ -9,8 +9,14 @@ from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.ddl.table_builder import storage_bytes
+from aurora_mysql.util.memoize import attribute_cache
 
 PAGE_BYTES = 16384
+
+
+@attribute_cache
+def _estimate_row_bytes(table: Table) -> int:
+    return sum(min(storage_bytes(column), 64) for column in table.user_columns) + 20
 
 
 class TableSizes:
@@ -18,29 +24,19 @@ class TableSizes:
 
     def __init__(self, services: InstanceServices) -> None:
         self._services = services
-        self._stored_rows: dict[str, int] | None = None
+        self._stored_rows = services.engine.local_indexes.stored_rows
 
     def estimate_rows(self, table: Table) -> int:
-        if self._stored_rows is None:
-            self._stored_rows = self._read_stored_rows()
         stored = self._stored_rows.get(table.storage_name, 0)
         analysis = self._services.analyses.get(table.id)
         if analysis is None or stored < analysis.stored_rows:  # a checkpoint has removed the deleted rows since
             return stored
         return analysis.rows + stored - analysis.stored_rows
 
-    def _read_stored_rows(self) -> dict[str, int]:
-        """Return the column store's row counts. That takes milliseconds, so they are kept until it changes."""
-        services, engine = self._services, self._services.engine
-        version = engine.applied_lsn, engine.apply_queue.checkpointed_lsn
-        if services.stored_rows is None or services.stored_rows[0] != version:
-            services.stored_rows = version, engine.column_store.table_rows()
-        return services.stored_rows[1]
-
     def estimate_size(self, table: Table) -> tuple[int, int, int]:
         """Estimate (rows, average row length, data length) as InnoDB would store the table, in whole pages."""
         rows = self.estimate_rows(table)
-        width = sum(min(storage_bytes(c), 64) for c in table.user_columns) + 20
+        width = _estimate_row_bytes(table)
         return rows, width if rows else 0, max(-(-rows * width // PAGE_BYTES), 1) * PAGE_BYTES
 
     def estimate_cardinality(self, table: Table, index: Index, length: int) -> int:

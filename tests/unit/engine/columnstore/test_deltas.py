@@ -107,15 +107,18 @@ def test_snapshots_and_lookups_match_a_model(store, applier, seed):
         end_snapshot(store, snapshot)
 
 
-@pytest.mark.parametrize("is_merged", [False, True])
-def test_a_closed_file_never_claims_a_commit_that_it_lacks(tmp_path, store, applier, is_merged):
+@pytest.mark.parametrize(("is_merged", "is_prepared"), [(False, True), (True, False), (True, True)])
+def test_a_closed_file_never_claims_a_commit_that_it_lacks(tmp_path, store, applier, is_merged, is_prepared):
     lsn = applier.checkpoint()
     apply(applier, TableChange(1, make_rows([0], 1)))
     if is_merged:
         applier.merge()
+    if is_prepared:
+        applier.prepare_close()
     store.close()
+    kept = int(is_merged and is_prepared)
     with open_store(tmp_path) as reopened:
-        assert (reopened.applied_lsn(), read(reopened.root)[0][2]) == (lsn + is_merged, int(is_merged))
+        assert (reopened.applied_lsn(), read(reopened.root)[0][2]) == (lsn + kept, kept)
 
 
 def test_a_merge_without_memory_is_repeated(store, applier, monkeypatch):

@@ -29,7 +29,9 @@ class StarvedConnection:
 @pytest.mark.parametrize(
     "words", [["BEGIN"], ["CREATE", "ROLLBACK"], ["aurora_applied", "ROLLBACK", "SET"], ["ART_INDEX", "BEGIN"]], ids=str
 )
-def test_the_applier_survives(tmp_path, words):
+def test_the_applier_survives(tmp_path, monkeypatch, words):
+    monkeypatch.setattr("aurora_mysql.engine.columnstore.applier._TABLES_PER_MEMORY_CHECK", 1)
+
     async def work():
         new_volume(tmp_path)
         node = await Node(tmp_path, "instance-1").open()

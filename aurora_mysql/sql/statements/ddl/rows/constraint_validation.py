@@ -55,9 +55,10 @@ def refuse_duplicates(
             entries += f" SEMI JOIN {wanted} USING ({', '.join(keys)})"
         groups, present = ", ".join(keys), " AND ".join(f"{key} IS NOT NULL" for key in keys)
         # The values for the message would double the memory that the grouping needs, so they are fetched afterwards.
-        repeated = (
-            f"SELECT {groups} FROM {entries} WHERE {present} GROUP BY ALL HAVING count(*) > 1 ORDER BY ALL LIMIT 1"
-        )
+        repeated = f"SELECT {groups} FROM {entries} WHERE {present} GROUP BY ALL HAVING count(*) > 1"
+        if not cursor.execute(f"SELECT 1 FROM ({repeated}) LIMIT 1").fetchall():
+            continue
+        repeated += " ORDER BY ALL LIMIT 1"
         values = ", ".join(f"v{number}" for number in range(len(keys)))
         sql = f"SELECT {values} FROM {_select_entries(table, index, relation)} SEMI JOIN ({repeated}) USING ({groups})"
         if found := fetch_all(cursor.execute(f"{sql} LIMIT 2")):

@@ -7,7 +7,7 @@ from functools import cache
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.histograms import read_histograms
-from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ColumnType, Table
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, ColumnType, Table
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
@@ -39,7 +39,7 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
 )
 from aurora_mysql.sql.statements.show.table_sizes import TableSizes, refresh_cardinalities
 from aurora_mysql.sql.statements.show.view_text import view_columns, view_text
-from aurora_mysql.util.memoize import identity_cache
+from aurora_mysql.util.memoize import attribute_cache
 
 SYSTEM_DATABASES = ("information_schema", "mysql", "performance_schema", "sys")
 ALL_PRIVILEGES = "select,insert,update,references"
@@ -60,20 +60,16 @@ def visible_tables(
     visibility = Visibility(catalog, ctx)
     keys: Iterable[tuple[str, str]] = catalog.tables
     if name_filter.table is not None and name_filter.table.isascii():
-        by_name = _index_table_names(catalog)
+        by_name = catalog.table_keys_by_name
         keys = [*by_name.get(name_filter.table.rstrip(" ").lower(), ()), *by_name.get(None, ())]
-    for key in sorted([key for key in keys if name_filter.may_match(*key)]):
-        if visibility.can_see_table(*key):
+    sees_all = {
+        database: visibility.can_see_table(database, "")
+        for database in {key[0] for key in keys}
+        if name_filter.may_match_database(database)
+    }
+    for key in sorted([key for key in keys if key[0] in sees_all]):
+        if sees_all[key[0]] or visibility.can_see_table(*key):
             yield catalog.tables[key]
-
-
-@identity_cache(entries=1)
-def _index_table_names(catalog: Catalog) -> dict[str | None, list[tuple[str, str]]]:
-    """Return the tables' keys by lower-case name. Names that are not ASCII pass every filter, and are under None."""
-    by_name: dict[str | None, list[tuple[str, str]]] = {}
-    for database, name in catalog.tables:
-        by_name.setdefault(name.lower() if name.isascii() else None, []).append((database, name))
-    return by_name
 
 
 def _schemata(ctx: SessionContext, services: InstanceServices) -> list[Row]:
@@ -93,10 +89,14 @@ def _system_charset(name: str) -> tuple[str, str]:
 def build_table_status(table: Table, sizes: TableSizes, services: InstanceServices) -> Row:
     """Return the columns ENGINE to TABLE_COMMENT of TABLES, which SHOW TABLE STATUS also has."""
     counter = services.engine.auto_increment.peek(table) if table.auto_increment_column is not None else None
-    return (
-        table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter, utc_datetime(table.create_time_us),
-        None, None, table.collation, None, create_options_text(table), table.comment,
-    )  # fmt: skip
+    return table.engine, 10, "Dynamic", *sizes.estimate_size(table), 0, 0, 0, counter, *_describe_options(table)
+
+
+@attribute_cache
+def _describe_options(table: Table) -> Row:
+    """Return the columns CREATE_TIME to TABLE_COMMENT of TABLES."""
+    created = utc_datetime(table.create_time_us)
+    return created, None, None, table.collation, None, create_options_text(table), table.comment
 
 
 def _tables(ctx: SessionContext, services: InstanceServices, name_filter: ObjectFilter = NO_FILTER) -> list[Row]:

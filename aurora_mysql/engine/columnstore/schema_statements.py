@@ -1,0 +1,37 @@
+"""Classifies the DuckDB statements of schema changes by what they do to stored rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from aurora_mysql.redo.record import Commit, SchemaChange
+
+_CREATE_OR_DROP = re.compile(r"CREATE TABLE [\w.]+ \(|CREATE INDEX |DROP (TABLE|VIEW) ")
+_REDEFINITION = re.compile(r"CREATE VIEW |ALTER TABLE [\w.]+ ADD COLUMN ")
+_DROP_TABLE = re.compile(r"DROP TABLE (?:IF EXISTS )?(?:vol\.main\.)?(\w+)")
+
+
+def ignores_rows(change: SchemaChange) -> bool:
+    """Return True if a change only creates empty tables and drops tables, so earlier commits can't affect it."""
+    return all(map(_CREATE_OR_DROP.match, change.statements))
+
+
+def may_copy_rows(change: SchemaChange) -> bool:
+    return not all(_CREATE_OR_DROP.match(sql) or _REDEFINITION.match(sql) for sql in change.statements)
+
+
+def list_dropped(change: SchemaChange) -> list[str]:
+    """Return the storage names of the tables that a change drops."""
+    return [found[1] for found in map(_DROP_TABLE.match, change.statements) if found]
+
+
+def find_drops(commits: Sequence[Commit]) -> dict[str, int]:
+    """Return the storage names of the tables that `commits` drop before anything reads them, with each drop's LSN."""
+    drops: dict[str, int] = {}
+    for commit in commits:
+        if commit.schema is not None:
+            if not ignores_rows(commit.schema):
+                break
+            drops |= dict.fromkeys(list_dropped(commit.schema), commit.lsn)
+    return drops
