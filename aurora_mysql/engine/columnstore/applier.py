@@ -27,7 +27,7 @@ from aurora_mysql.engine.columnstore.database import ColumnStore
 from aurora_mysql.engine.columnstore.delta import Delta
 from aurora_mysql.engine.columnstore.key_upgrade import record_changed_collations, upgrade_keys
 from aurora_mysql.engine.columnstore.local_indexes import LocalIndexes
-from aurora_mysql.engine.columnstore.schema_statements import find_drops, list_dropped, may_copy_rows
+from aurora_mysql.engine.columnstore.schema_statements import find_drops, list_created, list_dropped, may_copy_rows
 from aurora_mysql.engine.columnstore.sorted_keys import SortedKeys
 from aurora_mysql.engine.columnstore.statement_cache import parse_cached
 from aurora_mysql.engine.commit_log import is_large
@@ -406,6 +406,8 @@ class Applier:
     def _init_value_stats(self, table: Table, dropped: Sequence[Table], statements: Sequence[str]) -> None:
         """Initialize the value statistics of a new table, which may have taken over the rows of a dropped one."""
         self.case_stats.add_table(table)
+        if table.storage_name in self._column_store.unwritten:
+            return
         before = next((old for old in dropped if old.storage_name == table.storage_name), None)
         if before is None and not any(s.startswith(f"INSERT INTO vol.main.{table.physical_name} ") for s in statements):
             return
@@ -438,6 +440,11 @@ class Applier:
         if change is not self._staged_change:
             for statement in change.statements:
                 self._column_store.root.execute(statement)
+        unwritten = self._column_store.unwritten
+        if may_copy_rows(change):
+            unwritten.clear()
+        else:
+            unwritten.update(list_created(change))
         after = catalog.apply(change.delta)
         self._unmeasured_tables.update(table.id for table in change.delta.defined_tables)
         dropped = catalog.list_replaced(change.delta)
@@ -456,4 +463,5 @@ class Applier:
                     layout.close()
         for name in list_dropped(change):
             self.indexes.forget(name)
+            unwritten.discard(name)
         return after

@@ -154,6 +154,7 @@ class BatchWriter:
     def _prepare(self, statements: RowStatements, deleted: int, inserted: int) -> bool:
         """Count the rows of a step, and return whether it must be deferred."""
         table, name = statements.table, statements.table.storage_name
+        self._store.unwritten.discard(name)
         self.rows += max(deleted, inserted)
         self._indexes.prepare_growth(name, inserted - deleted)
         self._indexes.stored_rows[name] += inserted

@@ -86,6 +86,8 @@ class ColumnStore:
         self.may_lack_rows = False
         #: True while `aurora_meta` is older than the tables, so that the file must not be checkpointed.
         self.has_old_metadata = False
+        #: The storage names of new tables to which the applier has not written yet. Reading one needs no query.
+        self.unwritten: set[str] = set()
         #: Held while a COMMIT changes `deltas`, and while a snapshot that needs the matching ones begins.
         self.delta_lock = threading.Lock()
         self.file = file or BlockFile(path, root)

@@ -9,6 +9,7 @@ from aurora_mysql.redo.record import Commit, SchemaChange
 
 _CREATE_OR_DROP = re.compile(r"CREATE TABLE [\w.]+ \(|CREATE INDEX |DROP (TABLE|VIEW) ")
 _REDEFINITION = re.compile(r"CREATE VIEW |ALTER TABLE [\w.]+ ADD COLUMN ")
+_CREATE_TABLE = re.compile(r"CREATE TABLE (?:vol\.main\.)?(\w+) \(")
 _DROP_TABLE = re.compile(r"DROP TABLE (?:IF EXISTS )?(?:vol\.main\.)?(\w+)")
 
 
@@ -19,6 +20,11 @@ def ignores_rows(change: SchemaChange) -> bool:
 
 def may_copy_rows(change: SchemaChange) -> bool:
     return not all(_CREATE_OR_DROP.match(sql) or _REDEFINITION.match(sql) for sql in change.statements)
+
+
+def list_created(change: SchemaChange) -> list[str]:
+    """Return the storage names of the tables that a change creates."""
+    return [found[1] for found in map(_CREATE_TABLE.match, change.statements) if found]
 
 
 def list_dropped(change: SchemaChange) -> list[str]:

@@ -128,7 +128,13 @@ class TableLoader:
         """Update the table's size once DuckDB has its last bulk change."""
         lsn, sql = stored.bulk_lsn, f"SELECT count(*) FROM vol.main.{stored.keys.table.physical_name}"
         await self._apply_queue.wait(lsn, [stored.keys.table])
+        if self._is_unwritten(stored):
+            stored.policy.rows = 0
+            return
         stored.policy.rows = await self._workers.query(lambda cursor: int(cursor.execute(sql).fetchall()[0][0]))
+
+    def _is_unwritten(self, stored: TableRows) -> bool:
+        return stored.keys.table.storage_name in self._column_store.unwritten
 
     def _encode(self, stored: TableRows, store: Store, native: Table) -> Generator[Records, None, None]:
         batches: list[pa.RecordBatch] = []
@@ -163,6 +169,8 @@ class TableLoader:
             )
 
     def _fetch(self, stored: TableRows) -> Generator[pa.RecordBatch, None, None]:
+        if self._is_unwritten(stored):
+            return
         cursor, is_complete = self._column_store.borrow(), False
         try:
             # The copies of a batch don't count towards DuckDB's memory limit.

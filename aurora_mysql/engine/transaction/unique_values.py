@@ -71,7 +71,9 @@ async def check_counters(tx: Transaction, table: Table) -> None:
             for name, limit in zip(names, limits, strict=True)
         ]
         sql = f"SELECT {', '.join(maximums)} FROM vol.main.{table.physical_name}"
-        (applied,) = await with_cursor(tx, lambda cursor: cursor.execute(sql).fetchall())
+        applied = (0,) * len(names)
+        if table.storage_name not in tx.engine.column_store.unwritten:
+            (applied,) = await with_cursor(tx, lambda cursor: cursor.execute(sql).fetchall())
         for name, limit, value in zip(names, limits, applied, strict=True):
             position = table.position[name.lower()]
             values = (value or 0, *(row[position] or 0 for row in unapplied))

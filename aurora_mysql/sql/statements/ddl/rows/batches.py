@@ -63,7 +63,15 @@ async def query(run: DdlRun, sql: str) -> list[Row]:
     return await run_on_column_store(run, lambda cursor: fetch_all(cursor.execute(sql)))
 
 
+async def is_unwritten(run: DdlRun, table: Table) -> bool:
+    """Return True if the table is new, and no visible commit has written to it."""
+    await run.engine.apply_queue.wait(run.engine.visible_lsn)
+    return table.storage_name in run.engine.column_store.unwritten
+
+
 async def count_rows(run: DdlRun, table: Table) -> int:
+    if await is_unwritten(run, table):
+        return 0
     return int((await query(run, f"SELECT count(*) FROM vol.main.{table.physical_name}"))[0][0])
 
 

@@ -38,7 +38,7 @@ async def process_rows(run: DdlRun, turn: AlterTurn, work: Validation, row_count
     try:
         await work.begin(row_count)
         with run.engine.change_logs.follow(work.old, max_bytes) as log:
-            if work.scans:
+            if work.scans and (work.is_online or not await batches.is_unwritten(run, work.old)):
                 await _scan(run, work, log, is_ordered=work.needs_order or row_count <= batches.BATCH_ROWS)
             await work.check_all()
             if work.is_online:

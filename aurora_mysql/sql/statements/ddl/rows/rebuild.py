@@ -188,7 +188,7 @@ class Validation:
             )
         if self._is_redefined or altered.auto_increment is not None:
             counted, highest = new.auto_increment_column or new.column(HIDDEN_KEY), 0
-            if counted is not None:
+            if counted is not None and not await batches.is_unwritten(run, self.old):
                 ((highest,),) = await query(run, f"SELECT max({quote(counted.name)}) FROM {self._get_relation()}")
             new = self._set_counter(new, round(highest or 0))
         return Outcome(new, statements)

@@ -55,3 +55,35 @@ def test_row_estimate_follows_writes(server: LocalServer) -> None:
         assert query(connection, sql) == [(0,)]
         query(connection, "INSERT INTO t VALUES (1, 1), (2, 2)")
         wait_for(lambda: query(connection, sql) == [(2,)], 20, "the new estimate")
+
+
+@pytest.mark.parametrize("condition", ["USING (table_name)", "ON c.table_name = x.table_name"])
+def test_a_join_passes_the_name_on(server: LocalServer, condition: str) -> None:
+    tables = f"information_schema.tables x LEFT JOIN information_schema.columns c {condition}"
+    with server.connect() as connection, patch.object(objects, "_column_row", wraps=objects._column_row) as make_row:
+        sql = f"SELECT column_name FROM {tables} WHERE x.table_name = 't' AND c.table_schema = DATABASE()"
+        assert query(connection, sql) == [("a",), ("b",)]
+        assert make_row.call_count == 2
+
+
+def test_a_join_keeps_the_rows_of_its_outer_side(server: LocalServer) -> None:
+    with server.connect() as connection:
+        assert query(
+            connection,
+            "SELECT x.table_name, column_name FROM information_schema.tables x LEFT JOIN information_schema.columns c "
+            "ON c.table_name = x.table_name AND c.table_name = 'u' WHERE x.table_schema = DATABASE() ORDER BY 1",
+        ) == [("U", None), ("t", None), ("u", "c")]
+
+
+def test_a_cached_plan_follows_schema_changes(server: LocalServer) -> None:
+    sql = "SELECT column_name FROM information_schema.columns WHERE table_name = '{}'"
+    with server.connect() as connection:
+        for change, name, expected in [
+            ("CREATE TABLE first_name (a INT)", "first_name", [("a",)]),
+            ("RENAME TABLE first_name TO second_name", "first_name", []),
+            ("ALTER TABLE second_name ADD b INT", "second_name", [("a",), ("b",)]),
+            ("DROP TABLE second_name", "second_name", []),
+        ]:
+            assert [query(connection, sql.format("missing")) for _ in range(3)] == [[], [], []]
+            query(connection, change)
+            assert query(connection, sql.format(name)) == expected
