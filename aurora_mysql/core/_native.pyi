@@ -400,13 +400,14 @@ class Statement:
 class PreparedText:
     """Holds the statements that serve the executions of a prepared statement."""
 
-    def __init__(self, sql: bytes) -> None: ...
     def add(self, statement: Statement) -> None: ...
 
 @final
 class StatementCache:
     def __init__(self) -> None: ...
     def add_postgresql(self, sql: str, types: Sequence[int], statement: Statement) -> None: ...
+    def open_prepared(self, sql: bytes, context: bytes) -> PreparedText:
+        """Return the cache's object for a text that was prepared in the database and sql_mode that `context` names."""
     def add_preparation(self, sql: str, text: PreparedText, parameter_count: int, response: bytes, tag: object) -> None:
         """Answer COM_STMT_PREPARE of `sql` with `response`, under a new id and with the session's status flags."""
     def add(self, sql: str, statement: Statement) -> None:
@@ -443,14 +444,40 @@ class PostgresqlCommand:
     ) -> None: ...
 
 @final
+class SessionState:
+    """Holds the `SessionOptions` of equivalent sessions, and their replies by the value of autocommit and a command."""
+
+    def __init__(self, options: _Row, locking_cache: StatementCache, tag: object) -> None: ...
+    def add_row(self, key: tuple[bool, bytes], statement: Statement, row: bytes) -> None: ...
+    def add_transition(
+        self, key: tuple[bool, bytes], statement: Statement | None, target: SessionState, modes: _Modes, tracked: bytes
+    ) -> None:
+        """Replay a SET statement, or without `statement` a reset, for as long as `target` exists."""
+
+#: The value of autocommit, and the isolation level and the access mode of only the next transaction.
+_Modes = tuple[bool, str | None, bool | None]
+
+@final
 class Session:
     """Runs one client's commands. Call :meth:`leave` before Python uses the session's state, and before dropping it."""
 
     id: int
 
-    def __init__(self, core: Core, id: int, options: _Row) -> None: ...
-    def configure(self, options: _Row) -> None: ...
-    def enter(self, transaction: Transaction | None, last_statement_id: int, statement_room: int) -> None:
+    def __init__(self, core: Core, id: int, state: SessionState, client: object) -> None:
+        """`client` identifies the session in its records."""
+    def configure(self, state: SessionState, client: object) -> None: ...
+    def get_state(self) -> tuple[Any, bool, str | None, bool | None]:
+        """Return the tag of the current state, followed by the modes."""
+    def is_disposable(self) -> bool:
+        """Return True if a session whose socket is not lent may end without :meth:`leave`."""
+    def enter(
+        self,
+        transaction: Transaction | None,
+        last_statement_id: int,
+        statement_room: int,
+        modes: _Modes = ...,
+        may_reset: bool = ...,
+    ) -> None:
         """Continue an open transaction, and the ids of prepared statements, of which the core may open some."""
     def take_prepared_changes(self) -> tuple[int, list[tuple[int, Any, bytes | None]]]:
         """Return the last id, and each changed statement's id, its tag if it is new, and its types unless closed."""

@@ -18,8 +18,6 @@ class SessionOptions(NamedTuple):
     """The session state that native statements depend on."""
 
     cache: StatementCache
-    #: Identifies the session in its records.
-    client: object
     #: The current database, as a part of each statement's identity.
     database: bytes
     #: The protocol's status flags outside a transaction.
@@ -35,9 +33,8 @@ class SessionOptions(NamedTuple):
     is_read_only: bool
     #: None if a statement must wait for locks in Python, which enforces max_execution_time.
     lock_timeout_s: float | None
-    #: The client is told about changes of autocommit, and of the transactions' isolation level and access mode.
+    #: The client is told about changes of autocommit.
     tracks_autocommit: bool
-    tracks_transactions: bool
 
 
 class LinkOptions(NamedTuple):
@@ -190,8 +187,8 @@ class Effects(NamedTuple):
     commit_lsn: int
     #: The tag of the last statement, if it has warnings.
     warned: Any
-    #: The values of autocommit, transaction_isolation and transaction_read_only, if a statement has set one.
-    settings: tuple[bool, str, bool] | None
+    #: The number of COM_RESET_CONNECTION commands.
+    resets: int
 
 
 class PostgresqlState(NamedTuple):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Coroutine, Sequence
+from collections.abc import AsyncIterator, Coroutine, Hashable, Sequence
 from typing import Any, Protocol
 
 from aurora_mysql.catalog.model import User
@@ -24,8 +24,14 @@ class ExecutorLike(Protocol):
         native_share() -> float: the fraction of accounts that use mysql_native_password.
     """
 
-    def find_native_statements(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
-        """Return the compiled statements that are valid in the session's current state, or None if there are none."""
+    def find_native_statements(
+        self, ctx: SessionContext, results: ResultFormat
+    ) -> tuple[NativeStatements, NativeStatements] | None:
+        """Return the session's compiled statements, and those for transactions whose plain queries lock, or None."""
+        ...
+
+    def get_native_version(self) -> Hashable:
+        """Return a value that changes whenever an unchanged session would get other compiled statements."""
         ...
 
     def try_run_cached(

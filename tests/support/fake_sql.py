@@ -175,6 +175,9 @@ class FakeExecutor:
             return ResultSet(prepared.columns, [[None if p is None else str(p) for p in params]])
         return Ok(affected_rows=1)
 
+    def get_native_version(self) -> None:
+        return None
+
     def find_native_statements(self, ctx: SessionContext, results: object) -> None:
         return None
 

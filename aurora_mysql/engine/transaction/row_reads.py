@@ -88,14 +88,14 @@ async def open_table(
 ) -> TableView | None:
     """Return the table in the row store as a plain read sees it, or with `latest` as a write does.
 
-    Return None for temporary tables and dirty reads. A full scan passes `only_if_small`, because it would gain
-    nothing from loading a large table.
+    Return None for temporary tables and for a dirty read of a table that others write to. A full scan passes
+    `only_if_small`, because it would gain nothing from loading a large table.
 
     Raises:
         NotLoadedError: if DuckDB serves the table for now.
     """
     await tx.use_table(table)
-    if table.temporary or (tx.isolation == "READ-UNCOMMITTED" and not latest):
+    if table.temporary or (tx.isolation == "READ-UNCOMMITTED" and not latest and _has_other_writers(tx, table)):
         note_duckdb_reason(tx.ctx, DuckDbReason.SESSION_STATE)
         return None
     lsn = await take_view(tx) if tx.keeps_view and not latest else NEWEST
@@ -108,6 +108,10 @@ async def open_table(
         raise NotLoadedError
     own = tx.own_rows(table) if tx.has_writes else None
     return TableView(stored, lsn, own)
+
+
+def _has_other_writers(tx: Transaction, table: Table) -> bool:
+    return any(other.id != tx.id for other in tx.engine.native.core.list_writers(table.id))
 
 
 def get_stored(tx: Transaction, table: Table) -> TableRows:

@@ -38,6 +38,7 @@ class NativeSession:
         self._ctx, self._services = session.ctx, session.executor.services
         self._native: _native.Session | None = None
         self._options: SessionOptions | None = None
+        self._client: ClientTag | None = None
         #: Set while the core has the session. It receives the state with which the session leaves.
         self._departure: asyncio.Future[Departure] | None = None
         self._commit: asyncio.Future[Exception | None] | None = None
@@ -58,7 +59,6 @@ class NativeSession:
         ctx, settings, engine = self._ctx, self._session.settings, self._services.engine
         options = SessionOptions(
             statements.cache,
-            ClientTag(identify_client(ctx), ctx.long_query_time_s),
             encode_text(ctx.database),
             status=0,
             deprecates_eof=False,
@@ -71,14 +71,17 @@ class NativeSession:
             is_read_only=self._session.transaction.is_read_only,
             lock_timeout_s=None if settings.statement_timeout_s else engine.get_lock_timeout_s(ctx),
             tracks_autocommit=False,
-            tracks_transactions=False,
         )
+        client = ClientTag(identify_client(ctx), ctx.long_query_time_s)
+        if self._native is not None and (options, client) == (self._options, self._client):
+            return self._native
+        state = _native.SessionState(options, statements.cache, None)
         if self._native is None or self._options is None or options.cache is not self._options.cache:
-            self._native = _native.Session(engine.native.core, ctx.session_id, options)
+            self._native = _native.Session(engine.native.core, ctx.session_id, state, client)
             engine.locks.add_session(ctx)
-        elif options != self._options:
-            self._native.configure(options)
-        self._options = options
+        else:
+            self._native.configure(state, client)
+        self._options, self._client = options, client
         return self._native
 
     def _learn(self, entry: CachedStatement, name: str | None) -> None:

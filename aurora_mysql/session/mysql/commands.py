@@ -22,6 +22,7 @@ from aurora_mysql.session.mysql.protocol.charsets import (
     detect_codec,
 )
 from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.reply_recorder import record_command, record_statement
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
@@ -76,7 +77,7 @@ class CommandHandler(ResponseWriter):
 
     def mark_idle(self) -> None:
         """End the command, and produce the record of its last statement."""
-        ctx = self.ctx
+        ctx, self.on_result = self.ctx, None
         if ctx.running is not None:
             self.native.refine_reason(ctx.running)
             self.server.services.statements.end(ctx)
@@ -96,7 +97,7 @@ class CommandHandler(ResponseWriter):
         Raises:
             MySQLError: the error to send as the response.
         """
-        if self.native.is_in_core and self.native.try_continue(payload):
+        if self.native.try_command(payload):
             return None
         code = payload[0] if payload else -1
         if code == 0x17:
@@ -150,6 +151,7 @@ class CommandHandler(ResponseWriter):
         elif self.native.try_query(payload, sql, normalized):
             return
         self._begin()
+        record_statement(self, self.shared, payload, sql)
         self.run_text(sql, normalized)
 
     def run_text(self, sql: str, normalized: Cut | None = None) -> None:
@@ -221,7 +223,7 @@ class CommandHandler(ResponseWriter):
             self.server.services.connection_events.report_database_change(self.ctx)
             self.send_ok()
 
-        self.connection.start(work())
+        self.connection.start_eagerly(work())
 
     def _refuse_in_sandbox(self) -> None:
         if self.password_expired:
@@ -274,8 +276,9 @@ class CommandHandler(ResponseWriter):
         self.ctx.multi_statements = option == 0
         self.send_eof()
 
-    def _reset_connection(self, _payload: bytes) -> None:
+    def _reset_connection(self, payload: bytes) -> None:
         self.ctx.command = "Reset Connection"
+        record_command(self, self.shared, payload)
 
         async def work() -> None:
             self.statements.clear()

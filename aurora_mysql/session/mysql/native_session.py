@@ -16,19 +16,20 @@ from functools import partial
 from typing import Any, Protocol
 
 from aurora_mysql.core import _native
-from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecord, SessionOptions
+from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecord
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
 from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.session_states import SessionState
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
-from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
@@ -38,7 +39,6 @@ from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.statements.transactions import statements
 
 log = logging.getLogger(__name__)
 
@@ -53,7 +53,9 @@ _LOCK_CHECK_INTERVAL_S = 0.1
 #: COM_QUERY and COM_STMT_EXECUTE.
 _STATEMENT_COMMANDS = (b"\x03", b"\x17")
 _CLOSE_COMMAND = b"\x19"
-_TRANSACTION_VARIABLES = ("transaction_isolation", "transaction_read_only")
+_QUIT_COMMAND = b"\x01"
+#: COM_QUERY, COM_PING and COM_STMT_PREPARE.
+_FIRST_COMMANDS = (b"\x03", b"\x0e", b"\x16")
 #: The position of the parameters in COM_STMT_EXECUTE.
 _PARAMETERS_OFFSET = 10
 
@@ -65,6 +67,8 @@ class PreparedOwner(Protocol):
     def last_id(self) -> int: ...
 
     def count_room(self) -> int: ...
+
+    def forget_all(self) -> None: ...
 
     def apply_changes(self, last_id: int, changes: Iterable[tuple[int, Prepared | None, bytes | None]]) -> None: ...
 
@@ -78,7 +82,9 @@ class NativeSession:
         self._handler, self._shared = handler, shared
         self._channel, self._services = handler.connection, handler.server.services
         self._session: _native.Session | None = None
-        self._options: SessionOptions | None = None
+        #: The state that Python has last given `_session`, and the tag of the one that Python has last seen it in.
+        self._state: SessionState | None = None
+        self._state_tag: object = None
         #: Python's handle on the transaction with which the session has entered the core.
         self._transaction: Transaction | None = None
         #: The id of the transaction whose command waits for a lock on the event loop, and the timer for its timeout.
@@ -95,6 +101,30 @@ class NativeSession:
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
+
+    def try_command(self, payload: bytes) -> bool:
+        """Start a command in the core without parsing it, or leave the core and return False."""
+        if not (self.is_in_core or self._try_enter_for(payload)):
+            return False
+        if payload == _QUIT_COMMAND and self._try_discard():
+            return False
+        if self._try_run(payload):
+            return True
+        # The statement may still run in the core once it is compiled or bound.
+        self._skips_next = self._declined is not None
+        return False
+
+    def _try_enter_for(self, payload: bytes) -> bool:
+        """Enter the core for a command that it replays, or for a session's first, which it usually knows."""
+        if self._skips_next or len(payload) > MAX_COMMAND_BYTES or payload == _QUIT_COMMAND:
+            return False
+        if not self._channel.may_use_core or (state := self._shared.find_state()) is None:
+            return False
+        is_first = self._session is None and payload[:1] in _FIRST_COMMANDS
+        if not (is_first or (self._handler.ctx.autocommit, payload) in state.replies) or not self._may_enter(state):
+            return False
+        self._move_to_core(self._open(state))
+        return True
 
     def try_query(self, payload: bytes, sql: str, normalized: Cut) -> bool:
         """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
@@ -118,7 +148,7 @@ class NativeSession:
             return self.decline(compiled)
         if obstacle is not None:
             return self.decline(obstacle)
-        return self._enter(self._open(native), payload) or self.decline(self._declined or PythonReason.LITERAL)
+        return self._enter(self._open(), payload) or self.decline(self._declined or PythonReason.LITERAL)
 
     def try_execute(self, payload: bytes, statement_id: int, statement: Statement) -> bool:
         """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
@@ -139,7 +169,7 @@ class NativeSession:
         if isinstance(text, PythonReason):
             return self.decline(text)
         statement.types = types
-        session = self._open(native)
+        session = self._open()
         session.bind_prepared(statement_id, text, packed)
         if obstacle is not None:
             return self.decline(obstacle)
@@ -212,43 +242,32 @@ class NativeSession:
     def _find_obstacle(self) -> PythonReason | None:
         """Return what keeps the session from entering the core with this command, if anything does."""
         skips, self._skips_next = self._skips_next, False
-        ctx, tracker = self._handler.ctx, self._handler.tracker
         if skips and self._declined is not None:
             return self._declined
         if skips:
             return PythonReason.JUST_LEFT_CORE
-        if not ctx.variables.get("sql_log_bin", True) and self._services.variables.global_value("log_bin"):
-            return PythonReason.SESSION_STATE  # the core commits the transactions of several sessions as one
-        if ctx.killed or not ctx.has_plain_ids or (tracker is not None and tracker.has_changes):
-            return PythonReason.SESSION_STATE
-        return None
+        state = self._shared.find_state()
+        return None if state is not None and self._may_enter(state) else PythonReason.SESSION_STATE
 
-    def _open(self, native: NativeStatements) -> _native.Session:
-        """Return a native session with the current settings."""
-        ctx, engine, tracker = self._handler.ctx, self._services.engine, self._handler.tracker
-        options = SessionOptions(
-            native.cache,
-            ClientTag(identify_client(ctx), ctx.long_query_time_s),
-            encode_text(ctx.database),
-            statements.settings_flags(ctx),
-            self._handler.deprecate_eof,
-            max_command_bytes=min(MAX_CACHED_CHARS, self._channel.max_packet_bytes),
-            record_above_s=-1.0 if self._services.native_statistics.wants_every_record else ctx.long_query_time_s,
-            counts_found_rows=ctx.found_rows_flag,
-            checks_foreign_keys=bool(ctx.variables.get("foreign_key_checks", True)),
-            uses_real_time=not ctx.variables.get("timestamp"),
-            isolation=statements.isolation_of(self._services, ctx),
-            is_read_only=statements.read_only_of(self._services, ctx),
-            lock_timeout_s=None if ctx.variables.get("max_execution_time") else engine.get_lock_timeout_s(ctx),
-            tracks_autocommit=tracker is not None and tracker.tracks("autocommit"),
-            tracks_transactions=tracker is not None and any(map(tracker.tracks, _TRANSACTION_VARIABLES)),
-        )
-        if self._session is None or self._options is None or options.cache is not self._options.cache:
-            self._session = _native.Session(engine.native.core, ctx.session_id, options)
+    def _may_enter(self, state: SessionState) -> bool:
+        ctx, tracker = self._handler.ctx, self._handler.tracker
+        if ctx.transaction is not None and (ctx.next_isolation is not None or ctx.next_read_only is not None):
+            return False  # the core would take these for the modes that the open transaction has used
+        return state.may_use_core and not ctx.killed and not (tracker is not None and tracker.has_changes)
+
+    def _open(self, state: SessionState | None = None) -> _native.Session:
+        """Return a native session in the session's current state."""
+        ctx, engine, state = self._handler.ctx, self._services.engine, state or self._shared.find_state()
+        assert state is not None
+        if self._session is not None and state is self._state and state.variables is self._state_tag:
+            return self._session
+        client = ClientTag(identify_client(ctx), ctx.long_query_time_s)
+        if self._session is not None and self._state is not None and self._state.statements.is_current:
+            self._session.configure(state.native, client)
+        else:  # the prepared statements of the old object would keep outdated plans in memory
+            self._session = _native.Session(engine.native.core, ctx.session_id, state.native, client)
             engine.locks.add_session(ctx)
-        elif options != self._options:
-            self._session.configure(options)
-        self._options = options
+        self._state, self._state_tag = state, state.variables
         return self._session
 
     def _enter(self, session: _native.Session, payload: bytes) -> bool:
@@ -259,7 +278,9 @@ class NativeSession:
         ctx, prepared = self._handler.ctx, self.prepared
         self._transaction, ctx.transaction = ctx.transaction, None
         handle = None if self._transaction is None else self._transaction.handle
-        session.enter(handle, prepared.last_id, prepared.count_room() if prepared.last_id else 0)
+        modes = ctx.autocommit, ctx.next_isolation, ctx.next_read_only
+        may_reset = not (ctx.user_variables or ctx.prepared_sql) and ctx.lock_owner is None
+        session.enter(handle, prepared.last_id, prepared.count_room(), modes, may_reset)
         self._services.engine.native.clients[session.id] = self
         self.is_in_core, self._inline_commands, ctx.kill_query = True, 0, False
 
@@ -269,21 +290,13 @@ class NativeSession:
         if self._link_commands * _LINK_COMMAND_WEIGHT < self._lend_after:
             return
         self._link_commands = 0
-        if (native := self._find_statements()) is None or self._find_obstacle() or (link := describe()) is None:
+        if self._find_statements() is None or self._find_obstacle() or (link := describe()) is None:
             return
-        self._move_to_core(self._open(native))
+        self._move_to_core(self._open())
         if not self._try_lend(link):
             self.leave()
 
     # -- in the core ------------------------------------------------------------------------------------------------
-
-    def try_continue(self, payload: bytes) -> bool:
-        """Start the next command of a session that is in the core, or leave the core and return False."""
-        if self._try_run(payload):
-            return True
-        # The statement may still run in the core once it is compiled or bound.
-        self._skips_next = self._declined is not None
-        return False
 
     def _try_run(self, payload: bytes) -> bool:
         assert self._session is not None
@@ -347,10 +360,17 @@ class NativeSession:
         return self._is_lent
 
     def refresh_activity(self) -> None:
-        """Update the session's idle time and its row in the process list."""
+        """Update the session's variables, its idle time and its row in the process list."""
         assert self._session is not None
         age_s, running = self._session.get_activity()
         ctx = self._handler.ctx
+        variables, ctx.autocommit, ctx.next_isolation, ctx.next_read_only = self._session.get_state()
+        if variables is not self._state_tag:
+            self._state_tag = variables
+            ctx.replace_variables(variables)
+            self._shared.forget()
+        if self._handler.tracker is not None:
+            self._handler.tracker.skip_changes()  # the core has reported them
         ctx.command_started_s = time.time() - age_s
         self._channel.idle_since_s = self._channel.loop.time() - (age_s if running is None else 0)
         if running is None:
@@ -363,6 +383,16 @@ class NativeSession:
     def leave(self) -> None:
         if self.is_in_core and self._session is not None:
             self._services.engine.native.take_back((self._session.id,))
+
+    def _try_discard(self) -> bool:
+        """Leave the core without taking the state of an ending session back, unless it has something to clean up."""
+        assert self._session is not None
+        if self._is_lent or self._channel.is_link or not self._session.is_disposable():
+            return False
+        del self._services.engine.native.clients[self._session.id]
+        self.is_in_core, self._session, self._transaction = False, None, None
+        self._services.native_statistics.collect_records()  # the logs need them before the disconnect
+        return True
 
     def try_keep_waiting(self) -> bool:
         return self._session is not None and self._session.try_keep_waiting()
@@ -413,20 +443,11 @@ class NativeSession:
             ctx.transaction = None
         self._channel.loop.call_soon(self._defer(b"", record), mysql_error(errno))
 
-    def _apply_settings(self, autocommit: bool, isolation: str, is_read_only: bool) -> None:
-        ctx, variables = self._handler.ctx, self._services.variables
-        assert self._options is not None
-        ctx.autocommit = autocommit
-        for name, value in zip(_TRANSACTION_VARIABLES, (isolation, is_read_only), strict=True):
-            if variables.session_value(name, ctx) != value:
-                ctx.set_variables({name: value})
-        status = statements.settings_flags(ctx)
-        self._options = self._options._replace(status=status, isolation=isolation, is_read_only=is_read_only)
-        if self._handler.tracker is not None:
-            self._handler.tracker.changes()  # the core has reported them
-
     def _apply_effects(self, effects: Effects) -> None:
-        if not effects.statements:
+        if effects.resets:
+            self._services.status["Questions"] += effects.resets
+            self.prepared.forget_all()
+        elif not effects.statements:
             return
         ctx = self._handler.ctx
         ctx.warnings.clear()
@@ -437,8 +458,6 @@ class NativeSession:
             ctx.found_rows = effects.found_rows
         if effects.last_insert_id is not None:
             ctx.last_insert_id = effects.last_insert_id
-        if effects.settings is not None:
-            self._apply_settings(*effects.settings)
         self._services.native_statistics.collect_records()  # so that the logs have the session's statements in order
 
     def _defer(self, response: bytes, fields: tuple[Any, ...]) -> Done:

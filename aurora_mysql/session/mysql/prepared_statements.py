@@ -50,8 +50,12 @@ class PreparedStatements:
         return len(self._statements)
 
     def clear(self) -> None:
-        self._server.prepared_count -= len(self._statements)
         self._native.reset()
+        self.forget_all()
+
+    def forget_all(self) -> None:
+        """Close all statements without telling the core."""
+        self._server.prepared_count -= len(self._statements)
         self._statements.clear()
         self._with_long_data.clear()
 

@@ -70,6 +70,8 @@ class ResponseWriter:
         self.password_expired = password_expired
         self.deprecate_eof = bool(capabilities & constants.CLIENT_DEPRECATE_EOF)
         self.tracker = SessionTracker(ctx) if capabilities & constants.CLIENT_SESSION_TRACK else None
+        #: Receives the running command's result, and the tracked changes that are sent with it.
+        self.on_result: Callable[[Result, bytes], None] | None = None
 
     def apply_limits(self) -> None:
         """Apply the client's options, and the packet limit from the session's variables, at login and after a reset."""
@@ -206,6 +208,8 @@ class ResponseWriter:
             running.rows_affected = result.affected_rows if isinstance(result, Ok) else 0
         if isinstance(result, Ok):
             state = self.tracker.changes() if self.tracker is not None else b""
+            if self.on_result is not None:
+                self.on_result(result, state)
             info = result.info.encode() if result.info else b""
 
             def finish_ok(more: int) -> bytes:
@@ -223,6 +227,8 @@ class ResponseWriter:
             return finish_ok
         warnings = result.warnings if isinstance(result, ResultSet | EncodedResult) else 0
         state = self.tracker.changes(has_rows=True) if self.tracker is not None and self.deprecate_eof else b""
+        if self.on_result is not None:
+            self.on_result(result, state)
 
         def finish_rows(more: int) -> bytes:
             end = server_packets.end_of_rows(status | more, warnings, deprecate_eof=self.deprecate_eof, state=state)

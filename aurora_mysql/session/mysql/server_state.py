@@ -14,6 +14,7 @@ from aurora_mysql.session.admission import AdmissionControl
 from aurora_mysql.session.executor_api import ExecutorLike
 from aurora_mysql.session.mysql.auth import Authenticator
 from aurora_mysql.session.mysql.protocol.results import ResultEncoderCache
+from aurora_mysql.session.mysql.session_states import SessionStates
 from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import HandshakeLimiter, LoginKey, TlsContext
@@ -38,6 +39,7 @@ class ServerState(ABC):
         self.handshakes = HandshakeLimiter()
         self.admission = AdmissionControl(self.loop)
         self.result_encoders = ResultEncoderCache()
+        self.session_states = SessionStates(executor, services)
         self._pool = ThreadPool(2, "login")
         self._certificate = services.certificate = ServerCertificate(settings, self._pool)
         #: If a command arrives after this monotonic time, the process may have been paused: `on_waking` runs first.

@@ -29,6 +29,11 @@ RDS_SETTING_PREFIX = "rds:"
 RETENTION_KEY = RDS_SETTING_PREFIX + "binlog retention hours"
 _CHARSET_PAIRS = {"character_set_server", "collation_server", "character_set_connection", "collation_connection"}
 _DIAGNOSTIC_COUNTS = ("warning_count", "error_count")
+#: These describe a session's earlier statements, or may change only outside a transaction.
+_SITUATIONAL = frozenset((
+    *_DIAGNOSTIC_COUNTS, "last_insert_id", "identity", "insert_id", "pseudo_thread_id", "timestamp",
+    "sql_log_bin", "xa_detach_on_prepare", READ_CONSISTENCY,
+))  # fmt: skip
 
 
 class SystemVariables:
@@ -209,6 +214,10 @@ class SystemVariables:
         name = name.lower()
         value = self._value(name, ctx, scope.lower() if scope else None)
         return int(value) if isinstance(value, bool) else value
+
+    def is_stored(self, name: str) -> bool:
+        """Return True if reading and setting a variable depend only on stored variables and the catalog."""
+        return name in VARIABLES and name not in self._computed and name not in _SITUATIONAL
 
     def has_stable_type(self, name: str) -> bool:
         """Return True if all values of the variable (lower case) have one type, so plans that read it can be cached."""

@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import diagnostics
 from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.result import Consume, EncodedResult, LocalInfile, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 from aurora_mysql.sql.statements.transactions import statements
 from aurora_mysql.util.closing_stream import ClosingStream, close
@@ -58,7 +59,7 @@ async def run_plan(
     if not plan.needs_transaction:
         return await plan.run(ctx, ctx.transaction, params)
     if ctx.transaction is None and not ctx.autocommit:
-        statements.begin(services, ctx)
+        return await _run_in_new_transaction(services, ctx, plan, params)
     if ctx.transaction is not None:
         return await _run_in_transaction(services, ctx, ctx.transaction, plan, params)
     return await _run_autocommit(services, ctx, plan, params)
@@ -76,6 +77,22 @@ async def _wait_for_global_read_lock(engine: Engine, ctx: SessionContext) -> Non
         return  # a WRITE table lock predates the global read lock; without one, the write is rejected anyway
     owner = engine.locks.create_owner(ctx) if ctx.transaction is None else ctx.transaction.owner
     await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
+
+
+async def _run_in_new_transaction(
+    services: InstanceServices, ctx: SessionContext, plan: Plan, params: Sequence[Value]
+) -> Result:
+    """Begin a transaction because autocommit is off. As in MySQL, a query without tables doesn't leave it open."""
+    modes = ctx.next_isolation, ctx.next_read_only
+    statements.begin(services, ctx)
+    transaction = ctx.transaction
+    assert transaction is not None
+    result = await _run_in_transaction(services, ctx, transaction, plan, params)
+    is_complete = isinstance(result, ResultSet | EncodedResult) and not isinstance(result.rows, AsyncIterator)
+    if isinstance(plan, RowQuery) and is_complete and not (transaction.uses_tables or ctx.temporary.tables):
+        await statements.rollback(ctx)
+        ctx.next_isolation, ctx.next_read_only = modes
+    return result
 
 
 async def _run_in_transaction(

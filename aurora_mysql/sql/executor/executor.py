@@ -197,9 +197,14 @@ class Executor(SessionOperations):
             raise error from None
         yield Ok(max(ctx.row_count, 0), 0, "", min(len(ctx.warnings), 65535))
 
-    def find_native_statements(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
-        """Return the compiled statements that are valid in the session's current state."""
-        return self._native_caches.find(ctx, results)
+    def find_native_statements(
+        self, ctx: SessionContext, results: ResultFormat
+    ) -> tuple[NativeStatements, NativeStatements]:
+        find = self._native_caches.find
+        return find(ctx, results, reads_lock=False), find(ctx, results, reads_lock=self.engine.is_writer)
+
+    def get_native_version(self) -> Hashable:
+        return self._native_caches.get_version()
 
     def try_run_cached(
         self, ctx: SessionContext, sql: str, normalized: Cut | None

@@ -9,11 +9,8 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
 from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.executor.planning import Planning
-from aurora_mysql.sql.statements.transactions import statements
 
-_MAX_CACHES = 256
-#: The isolation levels whose plain reads see committed rows and lock none.
-_PLAIN_LEVELS = ("REPEATABLE-READ", "READ-COMMITTED")
+_MAX_CACHES = 512
 
 
 class NativeCaches:
@@ -23,6 +20,7 @@ class NativeCaches:
         self._services, self._planning, self._text_cache = services, planning, text_cache
         planning.memory.register(self)
         self._caches: dict[Hashable, NativeStatements] = {}
+        self._overflows = 0
 
     def rotate(self) -> None:
         """Drop all entries when the cache budget starts a new generation. Hot ones are cheap to rebuild."""
@@ -32,21 +30,15 @@ class NativeCaches:
     def evict(self, words: Sequence[str]) -> None:
         """Do nothing, because a cache of an older catalog is replaced when a session asks for it."""
 
-    def find(self, ctx: SessionContext, results: ResultFormat) -> NativeStatements | None:
-        """Return the statements for the session as it is now, or None if the core can't serve it."""
-        transaction = ctx.transaction
-        if (
-            ctx.table_locks
-            or ctx.temporary.tables
-            or ctx.programs
-            or ctx.xa is not None
-            or ctx.next_isolation is not None
-            or ctx.next_read_only is not None
-            or statements.isolation_of(self._services, ctx) not in _PLAIN_LEVELS
-            or (transaction is not None and transaction.isolation not in _PLAIN_LEVELS)
-        ):
-            return None
-        environment = self._planning.environment(ctx)
+    def get_version(self) -> Hashable:
+        """Return what :meth:`find` depends on apart from its arguments. A cache keeps its catalog's id in use."""
+        engine = self._services.engine
+        values = engine.irregular_values.version, engine.case_stats.generation
+        return id(engine.catalog), self._services.variables.version, values, engine.is_writer, self._overflows
+
+    def find(self, ctx: SessionContext, results: ResultFormat, *, reads_lock: bool) -> NativeStatements:
+        """Return the statements for the session as it is now, but in a transaction whose plain queries lock or not."""
+        environment = self._planning.environment(ctx, reads_lock=reads_lock)
         key = (environment, ctx.user.user, ctx.user.host, ctx.roles, results)
         cache = self._caches.get(key)
         if cache is None or not cache.is_current:
@@ -65,6 +57,7 @@ class NativeCaches:
         gone = [kind for kind, other in stale.items() if not (other.has_current_variables and other.compiled)]
         if len(self._caches) - len(gone) >= _MAX_CACHES:
             gone = list(stale or self._caches)
+            self._overflows += 1
         for kind in gone:
             self._caches.pop(kind).clear()
         self._caches[key] = cache

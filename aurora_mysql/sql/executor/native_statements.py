@@ -67,7 +67,7 @@ class NativeStatements:
         services: InstanceServices,
         planning: Planning,
         text_cache: KnownStatements,
-        environment: Hashable,
+        environment: tuple[Hashable, ...],
         results: ResultFormat,
     ) -> None:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
@@ -79,7 +79,6 @@ class NativeStatements:
         self._selectors: dict[Key, Selector] = {}
         #: The session layer's descriptions of the statements that such sessions have prepared, by their texts.
         self.prepared_texts: dict[str, Any] = {}
-        self._prepared: dict[tuple[str, str], _native.PreparedText] = {}
         #: The texts whose COM_STMT_PREPARE the core answers.
         self.preparations: set[str] = set()
         #: The text cache entry of each compiled statement, and its text unless it is prepared.
@@ -104,7 +103,6 @@ class NativeStatements:
         self._selectors.clear()
         self.prepared_texts.clear()
         self._sources.clear()
-        self._prepared.clear()
         self.preparations.clear()
         self._services.statements.flush()  # uncollected totals keep native plans alive
 
@@ -137,9 +135,8 @@ class NativeStatements:
     def get_prepared(self, key: Key) -> _native.PreparedText:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
         sql, (sql_mode, _) = key[:2]
-        if (text := self._prepared.get((sql, sql_mode))) is None:
-            text = self._prepared[sql, sql_mode] = _native.PreparedText(encode_text(str(sql)))
-        return text
+        database = self._environment[0]
+        return self.cache.open_prepared(encode_text(str(sql)), encode_text(f"{database}\0{sql_mode}\0"))
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:
         """Return the key of the variant for these literals or bound values."""

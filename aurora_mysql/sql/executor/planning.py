@@ -79,8 +79,8 @@ class Planning:
     def catalog(self) -> Catalog:
         return self._engine.catalog
 
-    def environment(self, ctx: SessionContext) -> tuple[Any, ...]:
-        """Return everything that a plan depends on apart from its SQL text."""
+    def environment(self, ctx: SessionContext, *, reads_lock: bool | None = None) -> tuple[Any, ...]:
+        """Return everything that a plan depends on apart from its SQL text. `reads_lock` overrides the session's."""
         if self._engine.catalog is not self._catalog:
             self._invalidate()
         return (
@@ -91,7 +91,7 @@ class Planning:
             ctx.settings,
             bool(ctx.programs),
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
-            statements.reads_lock(self._services, ctx),
+            statements.reads_lock(self._services, ctx) if reads_lock is None else reads_lock,
             ctx.locks_program_reads,
             self._services.variables.global_value("ngram_token_size"),
             self._services.variables.global_value("log_queries_not_using_indexes"),

@@ -65,6 +65,10 @@ class SessionTracker:
             blocks.append(bytes((_STATE_CHANGE,)) + lenenc_bytes(b"1"))
         return b"".join(blocks) + self._report_transaction(has_rows=has_rows)
 
+    def skip_changes(self) -> None:
+        """Count the current variables as reported."""
+        self._autocommit, self._variables = self._ctx.autocommit, self._ctx.variables
+
     def tracks(self, name: str) -> bool:
         """Return True if the client is told about changes of a system variable."""
         return not _split_names(self._get("session_track_system_variables") or "").isdisjoint((name, "*"))

@@ -45,8 +45,6 @@ _NATIVE_NAMES = {
     "SET SESSION AUTOCOMMIT = ?": "AUTOCOMMIT",
     **{f"SET SESSION AUTOCOMMIT = {word}": "AUTOCOMMIT ON" for word in ("ON", "TRUE")},
     **{f"SET SESSION AUTOCOMMIT = {word}": "AUTOCOMMIT OFF" for word in ("OFF", "FALSE")},
-    **{f"SET SESSION TRANSACTION {mode}": mode for mode in ("READ ONLY", "READ WRITE")},
-    **{f"SET SESSION TRANSACTION ISOLATION LEVEL {level.replace('-', ' ')}": level for level in _LEVELS[1:3]},
 }
 
 

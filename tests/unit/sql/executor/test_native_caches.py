@@ -5,34 +5,30 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-import pytest
-
 from aurora_mysql.sql.context.statistics.statement_recorder import StatementRecorder
 from aurora_mysql.sql.executor import native_caches
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
 
 
-def test_caches_of_older_catalog_version_are_dropped(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(native_caches.statements, "isolation_of", lambda services, ctx: "REPEATABLE-READ")
+def test_caches_of_older_catalog_version_are_dropped() -> None:
     engine = SimpleNamespace(catalog=SimpleNamespace(version=1))
     services: Any = SimpleNamespace(engine=engine, variables=SimpleNamespace(version=1), statements=StatementRecorder())
     planning: Any = SimpleNamespace(
-        environment=lambda ctx: (ctx.database, engine.catalog.version), memory=CacheBudget(1 << 20)
+        environment=lambda ctx, reads_lock: (ctx.database, engine.catalog.version), memory=CacheBudget(1 << 20)
     )
 
     def session(database: str) -> Any:
-        return SimpleNamespace(
-            database=database, table_locks=None, temporary=SimpleNamespace(tables={}), programs=None,
-            next_isolation=None, next_read_only=None, transaction=None, user=SimpleNamespace(user="u", host="%"),
-            roles=(), autocommit=True, xa=None,
-        )  # fmt: skip
+        return SimpleNamespace(database=database, user=SimpleNamespace(user="u", host="%"), roles=())
 
     caches = native_caches.NativeCaches(services, planning, KnownStatements(planning.memory))
     results: Any = "text"
-    first = caches.find(session("a"), results)
-    assert caches.find(session("a"), results) is first and caches.find(session("b"), results) is not first
+    first = caches.find(session("a"), results, reads_lock=False)
+    assert (
+        caches.find(session("a"), results, reads_lock=False) is first
+        and caches.find(session("b"), results, reads_lock=False) is not first
+    )
     assert len(caches._caches) == 2
     engine.catalog = SimpleNamespace(version=2)
-    second = caches.find(session("a"), results)
+    second = caches.find(session("a"), results, reads_lock=False)
     assert second is not first and list(caches._caches.values()) == [second]

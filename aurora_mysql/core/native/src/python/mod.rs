@@ -22,6 +22,7 @@ mod routing;
 mod row_spool;
 mod rows;
 mod session;
+mod session_state;
 mod statement;
 mod store;
 mod text_rows;
@@ -87,6 +88,7 @@ mod _native {
         row_spool::RowSpool,
         rows::{Projection, Rows},
         session::Session,
+        session_state::SessionState,
         statement::{PreparedText, Statement, StatementCache},
         store::{Filler, Records, SavedTable, Store, Table},
         text_rows::TextRows,

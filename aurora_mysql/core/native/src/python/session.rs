@@ -1,17 +1,17 @@
 //! Python's handle on a native session.
 
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyTuple};
 
 use super::convert::{duplicate_descriptor, untag};
 use super::core::Core;
-use super::statement::{PreparedText, Statement, StatementCache, convert_record};
+use super::session_state::{Modes, SessionState, parse_modes};
+use super::statement::{PreparedText, Statement, convert_record};
 use super::tls::TlsSession;
-use super::transaction::{Transaction, parse_isolation};
-use crate::context::{Declined, SessionFlags};
+use super::transaction::Transaction;
+use crate::context::Declined;
 use crate::ids::{Lsn, OwnerId, SessionId};
 use crate::postgresql::messages::{Request, measure_request};
 use crate::session::connection::{Connection, Departure};
@@ -19,28 +19,9 @@ use crate::session::link::{Consistency, Gate, Link};
 use crate::session::postgresql::Status;
 use crate::session::prepared::Change;
 use crate::session::protocol::{Frame, STATUS_AUTOCOMMIT};
-use crate::session::runner::{Effects, Settings, Wait};
+use crate::session::runner::{Effects, Runner, Wait};
 use crate::socket::Socket;
-
-/// The fields of `SessionOptions` in `core/types.py`.
-#[derive(FromPyObject)]
-struct Options {
-    cache: Py<StatementCache>,
-    client: Py<PyAny>,
-    database: Vec<u8>,
-    status: u16,
-    deprecates_eof: bool,
-    max_command_bytes: usize,
-    record_above_s: f64,
-    counts_found_rows: bool,
-    checks_foreign_keys: bool,
-    uses_real_time: bool,
-    isolation: String,
-    is_read_only: bool,
-    lock_timeout_s: Option<f64>,
-    tracks_autocommit: bool,
-    tracks_transactions: bool,
-}
+use crate::transaction::Isolation;
 
 /// The fields of `LinkOptions` in `core/types.py`.
 #[derive(FromPyObject)]
@@ -48,35 +29,6 @@ struct LinkOptions {
     consistency: String,
     fixed_flags: u8,
     settings: [Vec<u8>; 2],
-}
-
-impl TryFrom<Options> for Settings {
-    type Error = PyErr;
-
-    fn try_from(options: Options) -> PyResult<Self> {
-        let Options { counts_found_rows, checks_foreign_keys, uses_real_time, .. } = options;
-        Ok(Self {
-            cache: options.cache.get().0.clone(),
-            client: Arc::new(options.client),
-            database: options.database,
-            flags: SessionFlags {
-                counts_found_rows,
-                checks_foreign_keys,
-                uses_real_time,
-                max_string_bytes: options.max_command_bytes,
-                ..Default::default()
-            },
-            isolation: parse_isolation(&options.isolation)?,
-            is_read_only: options.is_read_only,
-            lock_timeout: options.lock_timeout_s.and_then(|timeout_s| Duration::try_from_secs_f64(timeout_s).ok()),
-            status: options.status,
-            deprecates_eof: options.deprecates_eof,
-            max_command_bytes: options.max_command_bytes,
-            record_above_s: options.record_above_s,
-            tracks_autocommit: options.tracks_autocommit,
-            tracks_transactions: options.tracks_transactions,
-        })
-    }
 }
 
 #[pyclass(frozen)]
@@ -96,7 +48,7 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         let mut sessions = self.core.sessions.write().unwrap();
-        // A session gets a new object when its statement cache changes.
+        // A session gets a new object when its statements become invalid.
         if sessions.get(&self.id).is_some_and(|current| Arc::ptr_eq(current, &self.connection)) {
             sessions.remove(&self.id);
         }
@@ -106,23 +58,50 @@ impl Drop for Session {
 #[pymethods]
 impl Session {
     #[new]
-    fn new(core: &Core, id: SessionId, options: Options) -> PyResult<Self> {
-        let connection = Arc::new(Mutex::new(Connection::new(id, options.try_into()?)));
+    fn new(core: &Core, id: SessionId, state: &SessionState, client: Py<PyAny>) -> Self {
+        let connection = Arc::new(Mutex::new(Connection::new(Runner::new(id, state.0.clone(), Arc::new(client)))));
         let replaced = core.0.sessions.write().unwrap().insert(id, connection.clone());
         drop(replaced); // Outside the lock, because this can run Python code.
-        Ok(Self { id, core: core.0.clone(), connection })
+        Self { id, core: core.0.clone(), connection }
     }
 
-    fn configure(&self, options: Options) -> PyResult<()> {
-        let replaced = std::mem::replace(&mut self.lock().runner.settings, options.try_into()?);
-        drop(replaced); // Outside the lock, because this can run Python code.
-        Ok(())
+    fn configure(&self, state: &SessionState, client: Py<PyAny>) {
+        let mut connection = self.lock();
+        let (is_autocommit, runner) = (connection.runner.is_autocommit(), &mut connection.runner);
+        let old_state = runner.switch_state(state.0.clone(), is_autocommit);
+        let old_client = std::mem::replace(&mut runner.client, Arc::new(client));
+        drop((connection, old_state, old_client)); // The lock first, because this can run Python code.
     }
 
-    fn enter(&self, transaction: Option<&Transaction>, last_statement_id: u32, statement_room: usize) {
+    #[pyo3(signature = (transaction, last_statement_id, statement_room, modes = (false, None, None), may_reset = false))]
+    fn enter(
+        &self,
+        transaction: Option<&Transaction>,
+        last_statement_id: u32,
+        statement_room: usize,
+        modes: Modes,
+        may_reset: bool,
+    ) -> PyResult<()> {
+        let (is_autocommit, next) = parse_modes(modes)?;
         let runner = &mut self.lock().runner;
         runner.transaction = transaction.map(|transaction| transaction.handle.clone());
         (runner.prepared.last_id, runner.prepared.room) = (last_statement_id, statement_room);
+        (runner.next, runner.may_reset) = (next, may_reset);
+        runner.set_autocommit_flag(is_autocommit);
+        Ok(())
+    }
+
+    fn get_state<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyTuple>> {
+        let (tag, is_autocommit, next) = {
+            let runner = &self.lock().runner;
+            (runner.state.tag.clone(), runner.is_autocommit(), runner.next)
+        };
+        (untag(py, &tag), is_autocommit, next.isolation.map(Isolation::label), next.is_read_only).into_pyobject(py)
+    }
+
+    fn is_disposable(&self) -> bool {
+        let runner = &self.lock().runner;
+        runner.transaction.is_none() && runner.wait.is_none() && runner.effects.resets == 0
     }
 
     fn enter_postgresql(&self, is_block: bool, started_us: Option<i64>, may_end: bool) {
@@ -242,7 +221,7 @@ impl Session {
     fn leave<'py>(&self, py: Python<'py>, is_killed: bool) -> PyResult<Bound<'py, PyTuple>> {
         let Departure { effects, transaction, commit, failed, unread, unsent, is_broken, declined } =
             self.lock().leave(&self.core, is_killed);
-        let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn, warned, settings } = effects;
+        let Effects { statements, row_count, found_rows, last_insert_id, commit_lsn, warned, resets } = effects;
         let transaction = transaction.map(|handle| {
             let mut open = handle.lock().unwrap();
             if !open.is_registered() {
@@ -256,7 +235,7 @@ impl Session {
         let failed = failed.transpose()?;
         let warned = warned.as_ref().map(|tag| untag(py, tag));
         (
-            (statements, row_count, found_rows, last_insert_id, commit_lsn, warned, settings),
+            (statements, row_count, found_rows, last_insert_id, commit_lsn, warned, resets),
             transaction,
             commit,
             failed,

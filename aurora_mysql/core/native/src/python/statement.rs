@@ -9,11 +9,10 @@ use pyo3::types::{PyString, PyTuple};
 use super::convert::{encode_row, to_tuple, untag};
 use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
-use super::transaction::parse_isolation;
 use crate::literals::Query;
 use crate::postgresql::literals::make_key;
 use crate::session::postgresql::Interface;
-use crate::session::statement::{self, Action, Preparation, Setting, add_variant};
+use crate::session::statement::{self, Action, Preparation, add_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
 use crate::session::template::Template;
 use crate::value::Values;
@@ -40,10 +39,10 @@ fn parse_action(action: &Bound<PyAny>) -> PyResult<Action> {
         "ROLLBACK" => Action::Rollback,
         "SAVEPOINT" => Action::Savepoint,
         "RELEASE" => Action::Release,
-        "AUTOCOMMIT" => Action::Set(Setting::Autocommit(None)),
-        "AUTOCOMMIT ON" | "AUTOCOMMIT OFF" => Action::Set(Setting::Autocommit(Some(name == "AUTOCOMMIT ON"))),
-        "READ ONLY" | "READ WRITE" => Action::Set(Setting::ReadOnly(name == "READ ONLY")),
-        level => Action::Set(Setting::Isolation(parse_isolation(level)?)),
+        "AUTOCOMMIT" => Action::SetAutocommit(None),
+        "AUTOCOMMIT ON" | "AUTOCOMMIT OFF" => Action::SetAutocommit(Some(name == "AUTOCOMMIT ON")),
+        "REPLAY" => Action::Replay,
+        _ => return Err(PyValueError::new_err("no such action")),
     })
 }
 
@@ -109,11 +108,6 @@ pub struct PreparedText(pub Arc<statement::PreparedText>);
 
 #[pymethods]
 impl PreparedText {
-    #[new]
-    fn new(sql: Vec<u8>) -> Self {
-        Self(Arc::new(statement::PreparedText { sql, variants: Default::default() }))
-    }
-
     fn add(&self, statement: &Statement) {
         let mut variants = self.0.variants.write().unwrap();
         let added = add_variant(&variants, &statement.0);
@@ -147,6 +141,13 @@ impl StatementCache {
         drop(replaced);
     }
 
+    fn open_prepared(&self, sql: &[u8], context: &[u8]) -> PreparedText {
+        let key = [context, sql].concat();
+        let (sql, cache, variants) = (sql.to_vec(), Arc::downgrade(&self.0), Default::default());
+        let create = |key: &Vec<u8>| Arc::new(statement::PreparedText { sql, key: key.clone(), cache, variants });
+        PreparedText(self.0.texts.write().unwrap().entry(key).or_insert_with_key(create).clone())
+    }
+
     fn add_preparation(&self, sql: &str, text: &PreparedText, parameter_count: usize, response: &[u8], tag: Py<PyAny>) {
         let (text, response, tag) = (text.0.clone(), response.to_vec(), Arc::new(tag));
         let preparation = Arc::new(Preparation { text, parameter_count, response, tag });
@@ -157,7 +158,8 @@ impl StatementCache {
     fn clear(&self) {
         let statements = std::mem::take(&mut *self.0.by_key.write().unwrap());
         let preparations = std::mem::take(&mut *self.0.preparations.write().unwrap());
-        drop((statements, preparations)); // Outside the locks, because this can run Python code.
+        let texts = std::mem::take(&mut *self.0.texts.write().unwrap());
+        drop((statements, preparations, texts)); // Outside the locks, because this can run Python code.
     }
 }
 

@@ -93,6 +93,8 @@ pub fn find_rows<'a>(
 ) -> Attempt<State<'a>> {
     require(!program.should_skip(), Declined::ManyRows)?;
     let open = if program.code.is_locking { Context::read_latest } else { Context::read };
+    let uncommitted = if program.code.is_locking { None } else { context.copy_uncommitted(&program.code.tables)? };
+    let dirty = uncommitted.as_ref().map(|copy| context.with_uncommitted(copy));
     for pass in 0..MAX_PASSES {
         let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
         let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
@@ -101,7 +103,7 @@ pub fn find_rows<'a>(
             state.start_budget(Consumer::Session);
         }
         while let Some(request) =
-            (Execution { state: &mut state, flags: context.flags, context: Some(context) }).run()?
+            (Execution { state: &mut state, flags: context.flags, context: dirty.as_ref().or(Some(context)) }).run()?
         {
             require(request.call.is_none(), Declined::Value)?;
             state.review()?;
@@ -129,6 +131,10 @@ impl Command {
         let start = response.len();
         let outcome = with_arena(|arena| self.run(context, arena, literals, response, sequence));
         outcome.inspect_err(|_| response.truncate(start))
+    }
+
+    pub fn uses_tables(&self) -> bool {
+        !self.writes.is_empty() || self.program.as_ref().is_some_and(|program| !program.code.tables.is_empty())
     }
 
     fn accepts(&self, literals: &[Value]) -> bool {

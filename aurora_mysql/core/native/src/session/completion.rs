@@ -28,6 +28,7 @@ impl Runner {
             Outcome::Written(written) => self.acknowledge(statement, &written, out),
         };
         self.effects.statements += 1;
+        self.spend_next();
         let describe = || self.describe(statement, command, measurement);
         if measurement.latency_s <= self.settings.record_above_s {
             core.statistics.add_to_totals(statement, measurement, describe);
@@ -67,6 +68,6 @@ impl Runner {
             }
             None => Source::Text(command[1..].to_vec()),
         };
-        Record { client: self.settings.client.clone(), statement: statement.tag.clone(), source, measurement }
+        Record { client: self.client.clone(), statement: statement.tag.clone(), source, measurement }
     }
 }

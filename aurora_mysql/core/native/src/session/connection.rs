@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use super::Core;
 use super::link::{Gate, Link};
 use super::protocol::{Frame, append_packet, read_frame};
-use super::runner::{Effects, Runner, Settings, Wait, WaitError};
+use super::runner::{Effects, Runner, Wait, WaitError};
 use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
@@ -59,10 +59,9 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn new(id: SessionId, settings: Settings) -> Self {
-        let runner = Runner::new(id, settings);
+    pub fn new(runner: Runner) -> Self {
         Self {
-            id,
+            id: runner.id,
             runner,
             socket: None,
             link: None,
@@ -272,6 +271,7 @@ impl Connection {
             transaction.is_new &= transaction.options.is_autocommit; // A failed statement has begun its transaction.
         }
         self.runner.cancel(core);
+        self.runner.spend_next();
         let transaction = self.runner.transaction.take();
         let mut commit = None;
         if let Some(Wait::Commit { statement, written, .. }) = submitted {

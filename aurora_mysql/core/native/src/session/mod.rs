@@ -12,6 +12,7 @@ pub mod postgresql;
 pub mod prepared;
 pub mod protocol;
 pub mod runner;
+pub mod state;
 pub mod statement;
 pub mod statistics;
 pub mod template;

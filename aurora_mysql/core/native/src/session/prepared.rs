@@ -5,7 +5,7 @@ use std::sync::Arc;
 use foldhash::HashMap;
 
 use super::protocol::{STATUS_OFFSET, read_types};
-use super::statement::{Preparation, PreparedText};
+use super::statement::{Preparation, PreparedText, StatementCache};
 use crate::context::Tag;
 use crate::packet::HEADER_BYTES;
 
@@ -74,6 +74,22 @@ impl PreparedStatements {
         match closed.new_tag {
             Some(_) => self.room += 1,
             None => self.changed.push(id),
+        }
+        Some(())
+    }
+
+    /// Closes the statements that the core knows. Python must close its own before it takes the changes.
+    pub fn close_all(&mut self) {
+        self.room += self.by_id.drain().filter(|(_, closed)| closed.new_tag.is_some()).count();
+        self.changed.clear();
+    }
+
+    /// Gives a statement the plans of the session's current cache, if that has any.
+    pub fn follow_cache(&mut self, id: u32, cache: &Arc<StatementCache>) -> Option<()> {
+        let text = &mut self.by_id.get_mut(&id)?.text;
+        if text.cache.as_ptr() != Arc::as_ptr(cache) {
+            let found = cache.texts.read().unwrap().get(&text.key)?.clone();
+            *text = found;
         }
         Some(())
     }

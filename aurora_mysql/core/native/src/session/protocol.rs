@@ -156,9 +156,19 @@ pub fn append_ok(out: &mut Vec<u8>, status: u16, warning_count: u16, written: &W
 pub fn append_autocommit_change(out: &mut Vec<u8>, status: u16) {
     let value: &[u8] = if status & STATUS_AUTOCOMMIT == 0 { b"\x03OFF" } else { b"\x02ON" };
     let change = [b"\x0aautocommit", value].concat();
-    let ([low, high], length) = ((status | STATUS_STATE_CHANGED).to_le_bytes(), change.len() as u8);
+    append_state_change(out, status, &[&[0, change.len() as u8], &change[..]].concat());
+}
+
+/// Appends an OK packet with the blocks that describe a change of the session's state, if there are any.
+pub fn append_state_change(out: &mut Vec<u8>, status: u16, blocks: &[u8]) {
+    if blocks.is_empty() {
+        return append_ok(out, status, 0, &Written::default());
+    }
+    let [low, high] = (status | STATUS_STATE_CHANGED).to_le_bytes();
     append_packet(out, 1, |out| {
-        out.extend([0, 0, 0, low, high, 0, 0, 0, length.saturating_add(2), 0, length].iter().chain(&change))
+        out.extend([0, 0, 0, low, high, 0, 0, 0]);
+        append_integer(out, blocks.len() as u64);
+        out.extend(blocks);
     });
 }
 

@@ -14,7 +14,8 @@ use super::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
     STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters, split_parameters,
 };
-use super::statement::{Action, Setting, Statement, StatementCache};
+use super::state::{NextTransaction, SessionState};
+use super::statement::{Action, Statement, StatementCache};
 use super::waits::run_or_wait;
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
@@ -26,10 +27,10 @@ use crate::transaction::context::Context;
 use crate::transaction::{Handle, Isolation, Options};
 use crate::value::Value;
 
-/// The session's settings. The core changes only those of a `Setting`.
+/// The settings of a `SessionState`. In a session's copy, the cache and the status flags follow its transactions.
+#[derive(Clone)]
 pub struct Settings {
     pub cache: Arc<StatementCache>,
-    pub client: Tag,
     pub database: Vec<u8>,
     pub flags: SessionFlags,
     /// The isolation level and the access mode of a new transaction.
@@ -42,9 +43,8 @@ pub struct Settings {
     pub max_command_bytes: usize,
     /// A slower statement produces a record.
     pub record_above_s: f64,
-    /// Whether the client is told about a change of autocommit, and about one of the other settings.
+    /// Whether the client is told about a change of autocommit.
     pub tracks_autocommit: bool,
-    pub tracks_transactions: bool,
 }
 
 /// The values of ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID() that statements have set, and the last commit's LSN.
@@ -57,8 +57,8 @@ pub struct Effects {
     pub commit_lsn: Lsn,
     /// The tag of the last statement, if it has warnings.
     pub warned: Option<Tag>,
-    /// The values of autocommit, transaction_isolation and transaction_read_only, if a statement has set one of them.
-    pub settings: Option<(bool, &'static str, bool)>,
+    /// The number of COM_RESET_CONNECTION commands.
+    pub resets: u64,
 }
 
 /// Why a command has no response yet.
@@ -90,7 +90,15 @@ type Found<'a> = (Arc<Statement>, Vec<Value<'a>>);
 
 pub struct Runner {
     pub(super) id: SessionId,
+    /// Identifies the session in its records.
+    pub client: Tag,
+    pub state: Arc<SessionState>,
     pub settings: Settings,
+    pub next: NextTransaction,
+    /// The running statement counts as a transaction, even with autocommit.
+    pub(super) has_used_tables: bool,
+    /// The session has nothing that only Python can reset.
+    pub may_reset: bool,
     pub prepared: PreparedStatements,
     /// Set if the session uses PostgreSQL's protocol.
     pub postgresql: Option<postgresql::Session>,
@@ -110,11 +118,16 @@ pub struct Runner {
 }
 
 impl Runner {
-    pub fn new(id: SessionId, settings: Settings) -> Self {
+    pub fn new(id: SessionId, state: Arc<SessionState>, client: Tag) -> Self {
         let (prepared, effects) = Default::default();
         Self {
             id,
-            settings,
+            client,
+            settings: state.settings.clone(),
+            state,
+            next: NextTransaction::default(),
+            has_used_tables: false,
+            may_reset: false,
             prepared,
             postgresql: None,
             transaction: None,
@@ -158,7 +171,7 @@ impl Runner {
 
     /// Undoes the running command. It must not be queued for a lock, and its commit must not have been submitted.
     pub fn cancel(&mut self, core: &Core) {
-        self.wait = None;
+        (self.wait, self.has_used_tables) = (None, false);
         let Some(mut transaction) = self.transaction.as_ref().map(|handle| handle.lock().unwrap()) else { return };
         transaction.undo_statement(&core.shared);
         if transaction.is_new {
@@ -194,6 +207,10 @@ impl Runner {
             return self.attempt_postgresql(core, command, resumed.is_some(), out, waker);
         }
         let _running = self.identify(command).map(admit).transpose()?;
+        if let Some(reply) = self.find_reply(command) {
+            return self.replay(core, &reply, command, out);
+        }
+        self.select_cache();
         let (query, arena) = (contain(|| command.strip_prefix(&[COM_QUERY]).and_then(Query::parse))?, Bump::new());
         let found = match (command, &query) {
             (_, Some(query)) => self.find_by_text(query, command, resumed),
@@ -203,14 +220,13 @@ impl Runner {
             _ => return self.run_without_statement(command, out).ok_or(Declined::NotCompiled),
         };
         let (statement, given) = found.ok_or(Declined::NotCompiled)?;
-        if self.is_replicated_read {
-            statement.is_replicated_read.store(true, Relaxed);
-        }
-        require(!self.is_routed || self.may_run_routed(&statement), Declined::NotCompiled)?;
+        self.admit_routed(&statement)?;
         let values = statement.template.fill(given, &arena);
         let outcome = match &statement.action {
             Action::Run(plan) => self.execute(core, &statement, plan, &values, out, waker)?,
-            &Action::Set(setting) => return self.set(core, &statement, setting, &values, command, out),
+            &Action::SetAutocommit(value) => {
+                return self.set_autocommit(core, &statement, value, &values, command, out);
+            }
             action @ (Action::Savepoint | Action::Release) => {
                 self.change_savepoints(core, action, &values).map(|()| Outcome::Written(Written::default()))?
             }
@@ -261,13 +277,20 @@ impl Runner {
         Ok(())
     }
 
+    /// Declines a link's statement that Python must run.
+    pub(super) fn admit_routed(&self, statement: &Statement) -> Attempt<()> {
+        if self.is_replicated_read {
+            statement.is_replicated_read.store(true, Relaxed);
+        }
+        require(!self.is_routed || self.may_run_routed(statement), Declined::NotCompiled)
+    }
+
     /// Returns whether a link can report the statement's effects, and whether `ReadPolicy` would let it run.
     fn may_run_routed(&self, statement: &Statement) -> bool {
         let Settings { isolation, is_read_only, status, .. } = self.settings;
         let has_snapshots = matches!(isolation, Isolation::RepeatableRead | Isolation::ReadCommitted);
         match statement.action {
-            _ if statement.warning_count > 0 => false,
-            Action::Set(Setting::Isolation(_) | Setting::ReadOnly(_)) => false,
+            _ if statement.warning_count > 0 || self.next.is_set() => false,
             _ if !self.allows_only_reads => true,
             Action::Commit | Action::Rollback => true,
             Action::Begin(is_declared) => (is_declared || is_read_only) && has_snapshots,
@@ -311,6 +334,7 @@ impl Runner {
         arena: &'a Bump,
     ) -> Option<Found<'a>> {
         let (id, body) = body.split_first_chunk()?;
+        self.prepared.follow_cache(u32::from_le_bytes(*id), &self.settings.cache)?;
         let prepared = self.prepared.update_types(u32::from_le_bytes(*id), body)?;
         let values = read_parameters(body, &prepared.types).filter(|all| all.len() == prepared.parameter_count)?;
         let bind = |one: &Arc<Statement>| one.template.to_literals(&values, arena).map(|given| (one.clone(), given));
@@ -333,28 +357,17 @@ impl Runner {
         flags.may_call_python = waker == Waker::EventLoop;
         flags.results =
             SessionResults { found_rows: self.effects.found_rows, last_insert_id: self.effects.last_insert_id };
-        let handle =
-            self.transaction.take().unwrap_or_else(|| self.begin(core, status & STATUS_AUTOCOMMIT != 0, false));
+        // As in MySQL, a statement without tables leaves no transaction open.
+        self.has_used_tables = plan.uses_tables();
+        let is_autocommit = status & STATUS_AUTOCOMMIT != 0 || !self.has_used_tables;
+        let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, is_autocommit, false));
         let (page_waker, handle) = (self.allow_page_wait(waker), &*self.transaction.insert(handle));
         let context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
         let status = status | describe_status(context.options);
-        let mut sequence = 1;
-        if let Some((header, next)) = &statement.header {
-            out.extend_from_slice(header);
-            sequence = *next;
-            if !deprecates_eof {
-                append_eof(out, sequence, status, statement.warning_count, false);
-                sequence = sequence.wrapping_add(1);
-            }
-        }
+        let sequence = statement.append_header(out, status, deprecates_eof);
         let execute = || plan.execute(&context, values, out, sequence);
         let (result, wait) = run_or_wait(core, &context, statement, page_waker, execute);
         self.wait = wait;
-        let transaction = context.transaction();
-        // Python decides whether a statement without tables starts a transaction.
-        if result.is_ok() && transaction.is_new && !transaction.options.is_autocommit && transaction.tables.is_empty() {
-            return Err(Declined::TransactionControl);
-        }
         if let Ok(Outcome::Rows { sent, .. }) = result {
             append_eof(out, sequence.wrapping_add(sent as u8), status, statement.warning_count, deprecates_eof);
         }

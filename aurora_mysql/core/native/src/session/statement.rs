@@ -1,17 +1,17 @@
 //! Compiled statements, and the cache in which equivalent sessions find them by their text.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, RwLock, Weak};
 
 use foldhash::HashMap;
 
 use super::command::Command;
 use super::postgresql::Interface;
+use super::protocol::append_eof;
 use super::statistics::Totals;
 use super::template::Template;
 use crate::context::Tag;
 use crate::postgresql;
-use crate::transaction::Isolation;
 
 /// The most plans of one text. They differ in the values or the kinds of its parameters.
 const MAX_VARIANTS: usize = 32;
@@ -24,17 +24,12 @@ pub enum Action {
     /// The statement's only literal is the name of the savepoint.
     Savepoint,
     Release,
-    Set(Setting),
+    /// Without a value here, the statement's only literal has it.
+    SetAutocommit(Option<bool>),
+    /// The statement belongs to a `Reply`, and is in no cache.
+    Replay,
     Run(Arc<Command>),
     RunPostgresql(Arc<postgresql::command::Command>),
-}
-
-#[derive(Clone, Copy)]
-pub enum Setting {
-    /// Without a value here, the statement's only literal has it.
-    Autocommit(Option<bool>),
-    Isolation(Isolation),
-    ReadOnly(bool),
 }
 
 pub struct Statement {
@@ -52,6 +47,18 @@ pub struct Statement {
     pub is_replicated_read: AtomicBool,
 }
 
+impl Statement {
+    /// Appends the packets that precede the rows of a query, if it is one, and returns the next sequence number.
+    pub fn append_header(&self, out: &mut Vec<u8>, status: u16, deprecates_eof: bool) -> u8 {
+        let Some((header, sequence)) = &self.header else { return 1 };
+        out.extend_from_slice(header);
+        if !deprecates_eof {
+            append_eof(out, *sequence, status, self.warning_count, false);
+        }
+        sequence.wrapping_add((!deprecates_eof).into())
+    }
+}
+
 /// The statements of one text. A new list replaces the old one, so that a command can go on without a lock.
 pub type Variants = Arc<[Arc<Statement>]>;
 
@@ -63,6 +70,10 @@ pub fn add_variant(variants: &Variants, statement: &Arc<Statement>) -> Variants 
 /// The text of a prepared statement.
 pub struct PreparedText {
     pub sql: Vec<u8>,
+    /// Identifies the text, with its database and sql_mode, in every cache.
+    pub key: Vec<u8>,
+    /// The variants serve only the sessions that use this cache.
+    pub cache: Weak<StatementCache>,
     pub variants: RwLock<Variants>,
 }
 
@@ -78,5 +89,6 @@ pub struct Preparation {
 #[derive(Default)]
 pub struct StatementCache {
     pub by_key: RwLock<HashMap<Vec<u8>, Variants>>,
+    pub texts: RwLock<HashMap<Vec<u8>, Arc<PreparedText>>>,
     pub preparations: RwLock<HashMap<Vec<u8>, Arc<Preparation>>>,
 }

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use super::Core;
-use super::protocol::{STATUS_AUTOCOMMIT, append_autocommit_change};
-use super::runner::{Runner, Settings};
-use super::statement::{Action, Setting, Statement};
+use super::protocol::append_autocommit_change;
+use super::runner::Runner;
+use super::state::NextTransaction;
+use super::statement::{Action, Statement};
 use crate::context::{Attempt, Declined, Outcome, Written, require};
 use crate::locks::Owner;
 use crate::transaction::{Handle, Options, Transaction};
@@ -31,7 +32,10 @@ impl Runner {
     }
 
     /// Sets or releases a savepoint of the open transaction.
-    pub(super) fn change_savepoints(&self, core: &Core, action: &Action, values: &[Value]) -> Attempt<()> {
+    pub(super) fn change_savepoints(&mut self, core: &Core, action: &Action, values: &[Value]) -> Attempt<()> {
+        if self.transaction.is_none() && !self.is_autocommit() {
+            self.transaction = Some(self.begin(core, false, false));
+        }
         let (Some(handle), [Value::Text(name)]) = (&self.transaction, values) else {
             return Err(Declined::TransactionControl);
         };
@@ -45,37 +49,29 @@ impl Runner {
         Ok(())
     }
 
-    /// Runs a SET statement, unless it must commit.
-    pub(super) fn set(
+    /// Runs SET autocommit, unless it must commit.
+    pub(super) fn set_autocommit(
         &mut self,
         core: &Core,
         statement: &Arc<Statement>,
-        setting: Setting,
+        value: Option<bool>,
         values: &[Value],
         command: &[u8],
         out: &mut Vec<u8>,
     ) -> Attempt<()> {
-        let (start, old_status) = (out.len(), self.settings.status);
-        match (setting, values) {
-            (Setting::Autocommit(Some(false)), _) | (Setting::Autocommit(None), [Value::Int(0)]) => {
-                self.settings.status &= !STATUS_AUTOCOMMIT;
-            }
-            (Setting::Autocommit(Some(true)), _) | (Setting::Autocommit(None), [Value::Int(1)]) => {
-                if old_status & STATUS_AUTOCOMMIT == 0 {
-                    self.control_transaction(core, &Action::Commit)?;
-                    require(self.transaction.is_none(), Declined::TransactionControl)?;
-                }
-                self.settings.status |= STATUS_AUTOCOMMIT;
-            }
-            (Setting::Autocommit(None), _) => return Err(Declined::Value),
-            _ if self.settings.tracks_transactions => return Err(Declined::SessionState),
-            (Setting::Isolation(level), _) => self.settings.isolation = level,
-            (Setting::ReadOnly(is_read_only), _) => self.settings.is_read_only = is_read_only,
+        let is_on = match (value, values) {
+            (Some(is_on), _) => is_on,
+            (None, &[Value::Int(number @ (0 | 1))]) => number == 1,
+            _ => return Err(Declined::Value),
+        };
+        let (start, is_changed) = (out.len(), is_on != self.is_autocommit());
+        if is_on && is_changed {
+            self.control_transaction(core, &Action::Commit)?;
+            require(self.transaction.is_none(), Declined::TransactionControl)?;
         }
-        let Settings { status, isolation, is_read_only, tracks_autocommit, .. } = self.settings;
-        self.effects.settings = Some((status & STATUS_AUTOCOMMIT != 0, isolation.label(), is_read_only));
+        self.set_autocommit_flag(is_on);
         self.finish(core, statement, command, Outcome::Written(Written::default()), out);
-        if tracks_autocommit && status != old_status {
+        if self.settings.tracks_autocommit && is_changed {
             out.truncate(start);
             append_autocommit_change(out, self.status());
         }
@@ -83,9 +79,17 @@ impl Runner {
     }
 
     pub(super) fn begin(&self, core: &Core, is_autocommit: bool, is_read_only: bool) -> Handle {
-        let (isolation, is_read_only) = (self.settings.isolation, self.settings.is_read_only || is_read_only);
+        let isolation = self.next.isolation.unwrap_or(self.settings.isolation);
+        let is_read_only = is_read_only || self.next.is_read_only.unwrap_or(self.settings.is_read_only);
         let owner = Owner { session: self.id, id: core.shared.allocate_owner_id() };
         Transaction::create(owner, Options { isolation, is_read_only, is_autocommit }, self.started)
+    }
+
+    /// Forgets the modes of the next transaction if it has begun. The command must no longer be repeatable.
+    pub(super) fn spend_next(&mut self) {
+        if std::mem::take(&mut self.has_used_tables) || self.transaction.is_some() {
+            self.next = NextTransaction::default();
+        }
     }
 
     pub(super) fn end_transaction(&mut self, core: &Core) {

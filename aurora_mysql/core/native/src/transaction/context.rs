@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, MutexGuard};
 
+use super::dirty_reads::copy_uncommitted;
 use super::key_changes::Fate;
 use super::shared::{Shared, State};
 use super::spilling::must_spill;
@@ -157,13 +158,26 @@ impl<'a> Context<'a> {
         } else {
             self.open(&mut transaction, &mut state, table)?
         };
-        if !self.options.is_autocommit && self.options.isolation == Isolation::RepeatableRead {
+        if !self.options.is_autocommit && self.options.isolation.locks_gaps() {
             require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
             snapshot.lsn = transaction.open_view(&mut state);
         }
         snapshot.lsn = self.read_lsn.get().unwrap_or(snapshot.lsn);
         self.read_lsn.set(Some(snapshot.lsn));
         Ok(snapshot)
+    }
+
+    /// Returns the rows that a plain read of `tables` overlays on the committed ones, unless they are only its own.
+    pub fn copy_uncommitted(&self, tables: &[TableId]) -> Attempt<Option<Handle>> {
+        match self.options.isolation {
+            Isolation::ReadUncommitted => copy_uncommitted(self.shared, self.owner, self.options, tables),
+            _ => Ok(None),
+        }
+    }
+
+    /// Returns a context for plain reads of the result of `copy_uncommitted`.
+    pub fn with_uncommitted<'b>(&'b self, copy: &'b Handle) -> Context<'b> {
+        Context::new(self.shared, copy, self.flags, None)
     }
 
     /// Returns the table's newest committed rows. Those that the transaction has not locked may change afterwards.

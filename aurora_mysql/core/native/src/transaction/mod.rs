@@ -7,6 +7,7 @@
 
 pub mod context;
 pub mod counters;
+mod dirty_reads;
 pub mod key_changes;
 #[cfg(test)]
 mod model_test;
