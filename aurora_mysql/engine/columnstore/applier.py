@@ -238,6 +238,7 @@ class Applier:
     def _roll_back(self) -> None:
         self._staged_change = None
         self._column_store.roll_back()
+        self._layouts.clear()  # their queues of deletes belonged to the transaction
 
     def _describe_failure(self, error: Exception, last_lsn: int, first_lsn: int = sys.maxsize) -> UnappliableError:
         first_lsn = min([first_lsn, last_lsn, *(delta.first_lsn for delta in self.deltas.values())])

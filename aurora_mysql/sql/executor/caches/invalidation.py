@@ -12,6 +12,8 @@ _Definition = TypeVar("_Definition")
 
 #: A change that affects more objects than this invalidates all plans, because each name is searched in each text.
 _MAX_NAMES = 64
+#: The word of the cache entries that every change evicts.
+ANY_OBJECT = "<any object>"
 #: Databases that expose other objects. The queries of information_schema read the catalog only when they run.
 _SYSTEM_DATABASES = ("performance_schema", "mysql", "sys")
 
@@ -38,7 +40,7 @@ def list_affected_names(before: Catalog, after: Catalog) -> tuple[str, ...] | No
         names = names | added
     if len(names) > _MAX_NAMES or not all(name.isascii() and name.isidentifier() for name in names):
         return None  # other names can be quoted or spelled in several ways
-    return (*names, *_SYSTEM_DATABASES)
+    return (*names, *_SYSTEM_DATABASES, ANY_OBJECT)
 
 
 def _list_changed(before: Mapping[_Key, _Definition], after: Mapping[_Key, _Definition]) -> list[_Definition]:

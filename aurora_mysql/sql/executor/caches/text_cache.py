@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
+from aurora_mysql.sql.executor.caches.invalidation import ANY_OBJECT
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.portability.window import FormWarning
@@ -164,7 +165,7 @@ class KnownStatements:
 def _text(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> str:
     """Return the words by which a catalog change evicts an entry. SHOW may describe tables that it doesn't name."""
     names_tables = isinstance(known, Selector) or known.found is None or known.verb in PARAMETERIZED_STATEMENTS
-    return " ".join(key[0][::2]) if names_tables else "information_schema"
+    return " ".join(key[0][::2]) if names_tables else ANY_OBJECT
 
 
 def _weigh(key: tuple[Key, Hashable], known: KnownStatement | Selector) -> tuple[int, Collection[CachedPlan]]:

@@ -149,6 +149,20 @@ def test_a_spilled_commit_takes_one_scan(tmp_path, store, applier, monkeypatch):
     assert read(store.root) == make_rows([1], 2) + make_rows(range(2, 139_999), 1)
 
 
+def test_a_spilled_commit_without_memory_is_repeated(tmp_path, store, applier, monkeypatch):
+    delete_queued = RowStatements.delete_queued
+
+    def fail_once(_):
+        monkeypatch.setattr(RowStatements, "delete_queued", delete_queued)
+        raise duckdb.OutOfMemoryException
+
+    monkeypatch.setattr(batch_writer, "_DELTA_MEMORY_DIVISOR", 1 << 20)
+    monkeypatch.setattr(RowStatements, "delete_queued", fail_once)
+    apply(applier, ChangeSpool(tmp_path, 0).add(TableChange(1, make_rows(range(ROWS), 1))))
+    assert RowStatements.delete_queued is delete_queued
+    assert read(store.root) == make_rows(range(ROWS), 1)
+
+
 def test_a_merge_of_few_keys_uses_a_temporary_index(store, applier, monkeypatch):
     applier.sort_keys(ITEMS, "id")
     merge, searched = RowStatements.merge, []
