@@ -723,6 +723,8 @@ class Execution:
     def encode_with(self, encoder: PacketEncoder, is_binary: bool, is_streamed: bool) -> None:
         """Return all but small results as packets. Only if it `is_streamed` may the execution decline after a batch."""
 
+    def link(self, links: Links, options: _Row) -> None:
+        """Let the core invoke these stored programs by itself. `options` is `ProgramOptions`."""
     def start_budget(self) -> None:
         """Replace the fixed limit on work with a comparison to DuckDB's cost. Call this after `encode_with`."""
 
@@ -753,7 +755,62 @@ class Execution:
 class Plan:
     """Holds a statement that the core can run by itself. `native/src/session/command.rs` defines the JSON document."""
 
-    def __init__(self, program: Program | None, writes: Sequence[WritePlan], json: str) -> None: ...
+    def __init__(self, program: Program | None, writes: Sequence[WritePlan], json: str, links: Links) -> None: ...
+
+@final
+class ControlFlow:
+    """Holds the instructions of a stored program. `native/src/routine/code.rs` defines the JSON document."""
+
+    def __init__(self, json: str) -> None: ...
+
+@final
+class Routine:
+    """Holds the compiled steps of a stored program. `variables` is JSON."""
+
+    def __init__(self, flow: ControlFlow, variables: str, zone: bytes | int) -> None: ...
+    def add_step(self, position: int, locks: int, step: _Row | None) -> None:
+        """Add a `ProgramStep`, or None for an instruction that only Python can run."""
+
+@final
+class Links:
+    """Holds the stored programs that a statement invokes. See `Link` in `sql/routines/compiled.py`."""
+
+    def __init__(self, programs: Sequence[tuple[str, Sequence[bool], Routine]]) -> None: ...
+
+@final
+class Frame:
+    """Runs one invocation of a stored program. Conditions are `RaisedCondition`s, with None for a standard message."""
+
+    position: int
+    has_returned: bool
+    #: The condition of the innermost running handler.
+    handled: _Row | None
+
+    def __init__(self, flow: ControlFlow, core: Core, session: int, is_nested: bool) -> None: ...
+    def run(
+        self,
+        routine: Routine,
+        scope: Transaction | tuple[str, bool],
+        options: _Row,
+        results: tuple[int, int, int],
+        is_single: bool,
+    ) -> tuple[Literal["ended", "paused", "declined"], tuple[int, int, int]]:
+        """Run some instructions, or a single one. `results` are ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID().
+
+        Without a transaction, `scope` has the isolation level and autocommit, and all writes decline.
+        """
+    def take_diagnostics(self) -> tuple[bool, list[_Row]]:
+        """Return True and the new content of the diagnostics area, or False and the conditions to remove."""
+    def proceed(self, is_true: bool) -> None:
+        """End the instruction that Python has run. `is_true` is the result of a test."""
+    def try_handle(self, position: int, condition: _Row) -> bool:
+        """Enter the handler for a condition of an instruction, if there is one."""
+    def get(self, variable: int) -> Any: ...
+    def set(self, variable: int, value: object) -> None: ...
+    def get_cursor_columns(self, cursor: int) -> Sequence[Any] | None: ...
+    def add_cursor_rows(self, cursor: int, columns: Sequence[object], rows: Sequence[_Row]) -> None:
+        """Append rows to a cursor, and open it if it is closed."""
+    def fetch(self, cursor: int) -> _Row | None: ...
 
 @final
 class TableDescription:
@@ -777,6 +834,8 @@ class RowWriter:
     def __init__(
         self, plan: WritePlan, transaction: Transaction, literals: Sequence[Any], default: object, options: _Row
     ) -> None: ...
+    def link(self, links: Links, options: _Row) -> None:
+        """Let the core invoke these stored programs by itself. `options` is `ProgramOptions`."""
     def fork(self) -> RowWriter:
         """Return a writer of the same statement, which can predict rows while this one is paused."""
     def start(self, operation: str, rows: Sequence[Sequence[Any]]) -> _WriterStep: ...

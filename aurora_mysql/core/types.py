@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from aurora_mysql.core._native import StatementCache, Transaction
+from aurora_mysql.core._native import Plan, Routine, StatementCache, Transaction
 
 _Row = tuple[Any, ...]
 
@@ -223,3 +223,40 @@ class Departure(NamedTuple):
     is_broken: bool
     #: The `PythonReason` for which the core has not run the next command, if the core knows one.
     declined: str | None
+
+
+class ProgramOptions(NamedTuple):
+    """The session state that the steps of a stored program depend on."""
+
+    #: The number of a case of `ReadLocks` in `native/src/routine/step.rs`.
+    read_locks: int
+    counts_found_rows: bool
+    checks_foreign_keys: bool
+    clock_us: int | None
+    max_string_bytes: int
+
+
+class StepPart(NamedTuple):
+    """A command. Each of its parameters is the variable with a number, or else a constant."""
+
+    command: Plan
+    variables: Sequence[int | None]
+    constants: _Row
+    #: The variables in LIMIT.
+    limits: Sequence[int] = ()
+
+
+class ProgramStep(NamedTuple):
+    """A compiled instruction of a stored program. `action` is JSON, and `columns` are those of a cursor."""
+
+    action: str
+    parts: Sequence[StepPart]
+    callee: Routine | None = None
+    columns: object = None
+
+
+class RaisedCondition(NamedTuple):
+    level: str
+    errno: int
+    sqlstate: str
+    message: str

@@ -1,6 +1,6 @@
 """Generate a script from a seed, one step at a time, against the schema as it is at that step.
 
-Each read and write is repeated with other literals, between the next statements, so that it runs both cold and warm.
+Each read, write and CALL is repeated with other literals, between the next statements, so that it runs cold and warm.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PROFILES: dict[str, dict[str, float]] = {
 #: Seeds take their profiles from this list in rotation.
 _ROTATION = ("writes", "schema", "sessions", "views", "schema", "sessions", "programs", "writes", "schema", "sessions")
 _ROTATION += ("partitions", "core", "core", "core")
-_REPEATED_VERBS = ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE")
+_REPEATED_VERBS = ("SELECT", "INSERT", "REPLACE", "UPDATE", "DELETE", "CALL")
 _SENDINGS = {Sending.TEXT: 6, Sending.PROTOCOL: 3, Sending.SQL: 1}
 #: Changes of the session that come between the executions of a prepared statement, and the statements that undo them.
 _DETOURS = (

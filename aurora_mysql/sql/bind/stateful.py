@@ -80,6 +80,8 @@ class StatefulStatement:
         #: The result of the division.
         self.inputs = Inputs()
         self.select: Select | None = None
+        #: The ordinary query, if the row executor may run it.
+        self.input_select: Select | None = None
         self.columns: list[OutputColumn] = []
         self.tables: Sequence[Table] = ()
         #: For a write: MySQL would test its rows in the order in which it changes them.

@@ -10,13 +10,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.model import Index, Routine, Table
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
 if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
+    from aurora_mysql.sql.context.services import InstanceServices
 
 #: A function of the row executor, as `core/native/src/exec/functions/` reads it from JSON.
 Opcode = Any
@@ -46,6 +47,34 @@ class PythonFunction:
     runs_query: bool = False
     #: A call is quick and doesn't use its `Run`, so the core may make it.
     is_pure: bool = False
+    #: The core may call this stored function itself.
+    stored: FunctionSite | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class FunctionSite:
+    """A call of a stored function.
+
+    Attributes:
+        documents: says which arguments are JSON.
+        tables: those of the statement. The list is complete once the statement is bound.
+        is_pure: the function has no effects, so it may be called any number of times.
+    """
+
+    routine: Routine
+    documents: tuple[bool, ...]
+    tables: Sequence[Table]
+    is_pure: bool
+    services: InstanceServices
+
+    @property
+    def busy_tables(self) -> list[tuple[str, str]]:
+        return [(table.database, table.name) for table in self.tables]
+
+    @property
+    def name(self) -> str:
+        """Identifies the site's link among those of its statement."""
+        return ascii((self.routine.database, self.routine.name, self.documents, [table.id for table in self.tables]))
 
 
 class RestartInDuckDB(Exception):

@@ -21,10 +21,11 @@ from aurora_mysql.sql.bind.target_rows import TargetRows
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, BoundSelect, OutputColumn
 from aurora_mysql.sql.bound_tree.query_tree import Select
-from aurora_mysql.sql.bound_tree.tree import TableSource
+from aurora_mysql.sql.bound_tree.tree import Query, TableSource
 from aurora_mysql.sql.compiler.compiled_query import CompiledCall, CompiledQuery, TargetQuery
 from aurora_mysql.sql.compiler.duckdb_query import DeferredQuery, DuckDBQuery
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.functions.row_calls import SessionRowCall
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
@@ -149,16 +150,18 @@ def _try_lower_to_rows(
     queries: StatementBinder, query: BoundQuery, locks: Mapping[TableSource, Lock] | None
 ) -> RowProgram | None:
     context, plan_ctx = queries.context, queries.context.plan_ctx
-    has_calls = context.stored_calls or context.sleeps or (context.calls and not context.runs_calls_first)
-    has_state = context.has_assignment or queries.binder.state
-    if has_calls or has_state or not plan_ctx.uses_row_store or plan_ctx.single_use:
+    has_row_calls = any(isinstance(call, SessionRowCall) for call in context.stored_calls)
+    has_calls = has_row_calls or context.sleeps or (context.calls and not context.runs_calls_first)
+    form: Query | None = query.row_form
+    if (state := queries.binder.state) is not None:
+        form = state.input_select if locks is None and not context.calls else None
+    if has_calls or form is None or context.has_assignment or not plan_ctx.uses_row_store or plan_ctx.single_use:
         return None
     try:
-        return compile_query(
-            query.row_form, queries.planner, len(plan_ctx.params), context.settings.tzinfo, locks=locks
-        )
+        program = compile_query(form, queries.planner, len(plan_ctx.params), context.settings.tzinfo, locks=locks)
     except NeedsDuckDB:
         return None
+    return None if context.tables and not all(site.is_pure for site in program.functions) else program
 
 
 def _lower_or_defer(

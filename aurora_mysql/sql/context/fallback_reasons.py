@@ -37,6 +37,7 @@ class PythonReason(StrEnum):
     TABLE = "table"
     INDEX = "index"
     # Executing.
+    STORED_PROGRAM = "stored_program"
     LITERAL = "literal"
     VALUE = "value"
     CONSTRAINT = "constraint"

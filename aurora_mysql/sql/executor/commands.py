@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from copy import copy
 from decimal import Decimal
 from typing import NamedTuple
 
@@ -14,11 +15,18 @@ from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan
+from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.command_output import describe_output
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.call import enter_procedure, resolve_call
+from aurora_mysql.sql.routines.compiled import Link, build_links, get_runner
+from aurora_mysql.sql.routines.function import link_function
+from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.dml.delete import DeletePlan
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
@@ -37,16 +45,25 @@ class Command(NamedTuple):
     native: _native.Plan
     pinned: frozenset[int]
     sized: frozenset[int]
+    links: Sequence[Link]
 
 
 def build_command(
-    plan: Plan, ctx: SessionContext, params: Sequence[Value], charset: str, warning_count: int, *, is_binary: bool
+    plan: Plan,
+    ctx: SessionContext,
+    params: Sequence[Value],
+    charset: str | None,
+    warning_count: int,
+    *,
+    is_binary: bool,
 ) -> Command:
-    """Return the command for literals of the kinds of `params` and results in `charset`, or raise NotNativeError."""
-    charsets = charset, ctx.settings.character_set_connection
-    require(all(one in _RESULT_CHARSETS for one in charsets), PythonReason.SESSION_STATE)
+    """Return the command for literals of the kinds of `params` and results in `charset`, or raise NotNativeError.
+
+    Without a `charset`, a stored program takes the rows.
+    """
+    max_byte = find_max_byte(ctx, charset or "utf8mb4")
     require(all(type(value) in _LITERAL_KINDS for value in params), PythonReason.DATA_TYPE)
-    action, program, writes = _describe_action(plan, ctx, is_binary=is_binary)
+    action, program, writes = _describe_action(plan, ctx, is_binary=is_binary, is_sent=charset is not None)
     require(program is None or not program.needs_python, PythonReason.FUNCTION)
     pinned, sized = set[int](), set[int]()
     for write in writes:
@@ -59,31 +76,94 @@ def build_command(
     require(not (has_more_rows and (pinned or sized)), PythonReason.LITERAL)
     description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
-        "max_byte": min(MAX_BYTES[one] for one in charsets),
+        "max_byte": max_byte,
         "warnings": warning_count,
         "action": action,
     }
     natives = [write.build_native(describe_table(write.writer, ctx), ctx, params) for write in writes]
-    native = _native.Plan(None if program is None else program.native, natives, json.dumps(description))
-    return Command(native, frozenset(pinned), frozenset(sized))
+    links = _link_programs(plan, program, writes, ctx)
+    native = _native.Plan(
+        None if program is None else program.native, natives, json.dumps(description), build_links(links)
+    )
+    return Command(native, frozenset(pinned), frozenset(sized), links)
+
+
+def build_call(
+    statement: Statement, services: InstanceServices, ctx: SessionContext, params: Sequence[Value], *, is_binary: bool
+) -> Command:
+    """Return the command for a CALL whose arguments are literals, which `params` lists."""
+    routine, arguments = resolve_call(statement, ctx, services.engine.catalog)
+    program, numbers = routine_program(routine), {index: number for number, index in enumerate(statement.literals)}
+    require(all(parameter.mode == "IN" for parameter in program.parameters), PythonReason.STORED_PROGRAM)
+    require(len(numbers) == len(params) and all(type(one) in _LITERAL_KINDS for one in params), PythonReason.DATA_TYPE)
+    sources: list[tuple[int, bool] | None] = []
+    for source, span, *_ in arguments:
+        is_negated = source.startswith("- ")
+        is_literal = len(span) == 1 + is_negated and span[-1] in numbers
+        require(is_literal or source.upper() == "NULL", PythonReason.STORED_PROGRAM)
+        sources.append((numbers[span[-1]], is_negated) if is_literal else None)
+    ctx = _as_in_core(ctx)
+    with enter_procedure(routine, ctx, services.engine.catalog):
+        links = [Link('{"Call": ""}', [False] * len(arguments), get_runner(services).programs.find(ctx, program))]
+    merges_commits = not services.variables.global_value("log_bin")
+    description = {
+        "literals": [_LITERAL_KINDS[type(value)] for value in params],
+        "max_byte": find_max_byte(ctx, "utf8mb4"),
+        "warnings": 0,
+        "action": {"Call": {"arguments": sources, "is_binary": is_binary, "merges_commits": merges_commits}},
+    }
+    return Command(_native.Plan(None, [], json.dumps(description), build_links(links)), frozenset(), frozenset(), links)
+
+
+def wrap_program(program: RowProgram) -> _native.Plan:
+    """Return the command for an expression of a stored program."""
+    description = {"literals": [], "max_byte": 0, "warnings": 0, "action": "Fetch"}
+    return _native.Plan(program.native, [], json.dumps(description), build_links(()))
+
+
+def find_max_byte(ctx: SessionContext, result_charset: str) -> int:
+    """Return the greatest byte of the session's literals and results, or raise NotNativeError."""
+    charsets = result_charset, ctx.settings.character_set_connection
+    require(all(one in _RESULT_CHARSETS for one in charsets), PythonReason.SESSION_STATE)
+    return min(MAX_BYTES[one] for one in charsets)
 
 
 def _describe_action(
-    plan: Plan, ctx: SessionContext, *, is_binary: bool
+    plan: Plan, ctx: SessionContext, *, is_binary: bool, is_sent: bool
 ) -> tuple[Data, RowProgram | None, Sequence[WritePlan]]:
     require(ctx.settings.aurora_memory_plans, PythonReason.SESSION_STATE)
     if isinstance(plan, InsertPlan):
         require(plan.query is None, PythonReason.CLAUSE)
-        _refuse_triggers([plan.target], "INSERT")
         return {"Insert": {"row_width": plan.params_per_row, "tail": plan.tail_params}}, None, [plan.target]
     if not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)
     if isinstance(plan, RowQuery | LockingQuery):
+        if not is_sent:
+            return "Fetch", plan.program, ()
         return describe_output(plan.columns or [], plan.program.text_results, is_binary=is_binary), plan.program, ()
     action = "Update" if isinstance(plan, UpdatePlan) else "Delete"
-    _refuse_triggers(plan.targets, action.upper())
     return action, plan.program, plan.targets
 
 
-def _refuse_triggers(writes: Sequence[WritePlan], event: str) -> None:
-    require(all(event != kind for one in writes for _, kind in one.writer.triggers.list_events()), PythonReason.TABLE)
+def _as_in_core(ctx: SessionContext) -> SessionContext:
+    """Return the session without the states in which the core runs no programs, because others share its commands."""
+    if ctx.has_plain_ids and ctx.next_isolation is None and ctx.next_read_only is None:
+        return ctx
+    plain = copy(ctx)
+    plain.has_plain_ids, plain.next_isolation, plain.next_read_only = True, None, None
+    return plain
+
+
+def _link_programs(
+    plan: Plan, program: RowProgram | None, writes: Sequence[WritePlan], ctx: SessionContext
+) -> list[Link]:
+    """Return the statement's functions and triggers. Raises the MySQLError that keeps one of them from running."""
+    ctx = ctx if ctx.programs else _as_in_core(ctx)
+    sites = [*(program.functions if program else ()), *(site for write in writes for site in write.functions)]
+    links = [link_function(site, ctx) for site in {site.name: site for site in sites}.values()]
+    for write in {write.writer.table.id: write for write in writes}.values():
+        check_not_busy(write.writer.table, ctx)
+        deletes = write.replace or isinstance(plan, DeletePlan)
+        events = {"INSERT": write.inserts, "UPDATE": write.assignments is not None, "DELETE": deletes}
+        links += write.writer.triggers.link(ctx, [event for event, may_occur in events.items() if may_occur])
+    return links

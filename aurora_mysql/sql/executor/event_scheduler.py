@@ -24,7 +24,7 @@ from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.routines.interpreter import Interpreter
+from aurora_mysql.sql.routines.invocation import Invocation
 from aurora_mysql.sql.routines.program import event_program, program_context
 from aurora_mysql.sql.statements.ddl.programs.event_schedule import compute_next_execution, is_expired
 
@@ -52,7 +52,7 @@ class _RecordingRunner:
 
     def __init__(self, executor: Executor) -> None:
         self._executor, self.services = executor, executor.services
-        self.compile_function = executor.compile_function
+        self.compile_function, self.programs = executor.compile_function, executor.programs
 
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
         running = self.services.statements.begin(ctx, "Event", statement.text)
@@ -175,8 +175,8 @@ class EventScheduler:
             with program_context(ctx, services.engine.catalog, key, event.creation):
                 # Check the definer's current privileges, which may have changed.
                 privileges.check(services.engine.catalog, ctx, [("EVENT", event.database, "")])
-                interpreter = Interpreter(_RecordingRunner(self._executor), ctx, None, {})
-                async for result in interpreter.run(event_program(event).body):
+                invocation = Invocation(_RecordingRunner(self._executor), ctx, None, event_program(event))
+                async for result in invocation.run():
                     if not isinstance(result.rows, Sequence):
                         async for _ in result.rows:
                             pass

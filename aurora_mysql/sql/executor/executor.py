@@ -40,6 +40,8 @@ from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
+from aurora_mysql.sql.executor.programs.cache import ProgramCache
+from aurora_mysql.sql.executor.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.executor.session_operations import SessionOperations
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
@@ -57,7 +59,8 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
-from aurora_mysql.sql.routines.interpreter import call
+from aurora_mysql.sql.routines.invocation import call
+from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.transactions import statements as verbs
@@ -82,6 +85,7 @@ class Executor(SessionOperations):
         services.run_inner = self
         self._text_cache = KnownStatements(self.planning.memory)
         self._native_caches = NativeCaches(services, self.planning, self._text_cache)
+        self.programs = ProgramCache(services, self.planning)
 
     # -- statements ---------------------------------------------------------------------------------------------
 
@@ -115,6 +119,8 @@ class Executor(SessionOperations):
             if statement.type == "EXECUTE" and sql_prepare.is_stored_call(ctx, statement):
                 source, statement = sql_prepare.bind_execute(ctx, statement)
             if source is not None or is_stored_call(statement, ctx.database):
+                if source is None and only is not None:
+                    learn_call(self._text_cache, self.planning.environment(ctx), ctx.make_source(only), statement)
                 async with aclosing(self._call(ctx, statement, source or ctx.make_source(statement.text))) as results:
                     async for result in results:
                         yield result
@@ -185,7 +191,7 @@ class Executor(SessionOperations):
         ctx.row_count = 0
         try:
             with use_database_of(source, self.engine, ctx):
-                results = call(self, statement, ctx, None, None)
+                results = call(self, statement, Variables(self, ctx))
                 try:
                     async for result in results:
                         yield result
@@ -195,11 +201,13 @@ class Executor(SessionOperations):
             ctx.warn("Error", error.errno, error.message)
             ctx.row_count = -1
             raise error from None
-        yield Ok(max(ctx.row_count, 0), 0, "", min(len(ctx.warnings), 65535))
+        ctx.row_count = max(ctx.row_count, 0)
+        yield Ok(ctx.row_count, 0, "", min(len(ctx.warnings), 65535))
 
     def find_native_statements(
         self, ctx: SessionContext, results: ResultFormat
     ) -> tuple[NativeStatements, NativeStatements]:
+        self.programs.add_result_format(ctx, results)
         find = self._native_caches.find
         return find(ctx, results, reads_lock=False), find(ctx, results, reads_lock=self.engine.is_writer)
 
@@ -216,6 +224,8 @@ class Executor(SessionOperations):
         entry = self._text_cache.get(self._text_cache.refine(key, environment, literals), environment)
         if entry is None or (entry.found is not None and entry.found.headings and has_unusual_spelling):
             return None  # a column name may show how a literal is written
+        if entry.verb == "CALL":
+            return None  # it may have several results
         if entry.hex_cells and "" in literals:
             return None  # x'' is not a cell
         work = self._run_cached(ctx, entry, entry.params(literals), lambda: self.planning.split(ctx, sql)[0])
@@ -415,6 +425,8 @@ class Executor(SessionOperations):
         if not is_stored_call(prepared.statement, prepared.source.database):
             return None
         record_source(ctx, prepared.source)
+        if prepared.source.database == ctx.database:
+            learn_prepared_call(self._text_cache, self.planning.environment(ctx), prepared, params)
         return self._call(ctx, bind(prepared.statement, params), prepared.source)
 
     async def execute_prepared(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:

@@ -18,13 +18,14 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
-from aurora_mysql.sql.executor.commands import build_command
+from aurora_mysql.sql.executor.commands import build_call, build_command
 from aurora_mysql.sql.executor.hints import Hints, read_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.routines.compiled import Link
 from aurora_mysql.sql.statements.transactions.statements import (
     SAVEPOINT_KEYWORDS,
     classify_native,
@@ -83,6 +84,8 @@ class NativeStatements:
         self.preparations: set[str] = set()
         #: The text cache entry of each compiled statement, and its text unless it is prepared.
         self._sources: dict[Key, tuple[KnownStatement, str | None]] = {}
+        #: The stored programs of the statements that have some. They are valid for only one catalog.
+        self._links: dict[_native.Statement | PythonReason, Sequence[Link]] = {}
 
     @property
     def is_current(self) -> bool:
@@ -103,13 +106,18 @@ class NativeStatements:
         self._selectors.clear()
         self.prepared_texts.clear()
         self._sources.clear()
+        self._links.clear()
         self.preparations.clear()
         self._services.statements.flush()  # uncollected totals keep native plans alive
 
     def inherit(self, ctx: SessionContext, older: NativeStatements) -> None:
         """Take over an older catalog's statements whose plans are still cached, and that the session may still run."""
         for key, (known, sql) in older._sources.items():
-            if self.find_known(key) is known and self._is_allowed(ctx, known):
+            if (
+                older.compiled[key] not in older._links
+                and self.find_known(key) is known
+                and self._is_allowed(ctx, known)
+            ):
                 if (selector := older._selectors.get(_get_entry_key(key))) is not None:
                     self._selectors[_get_entry_key(key)] = selector
                 self._keep(key, known, sql, older.compiled[key])
@@ -158,8 +166,9 @@ class NativeStatements:
         """Compile a text with the literals `values`, or a prepared statement with these parameters."""
         warning_count = len(ctx.warnings)
         statement: _native.Statement | PythonReason
+        links: list[Link] = []
         try:
-            statement, sized = self._build(ctx, known, source, values)
+            statement, sized = self._build(ctx, known, source, values, links)
             if sized and not isinstance(key, _SizedKey):
                 self._selectors[key] = Selector([], sorted(sized), known.nulls, known.has_cells)
                 key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
@@ -176,13 +185,23 @@ class NativeStatements:
             self._planning.memory.add(_PLAN_BYTES_PER_CHAR * min(length, LONGEST_CHARS) + 3 * length)
         else:
             self._planning.memory.add(ENTRY_BYTES)
+        if links:
+            self._links[statement] = links
         self._keep(key, known, source if isinstance(source, str) else None, statement)
         return statement
 
     def _build(
-        self, ctx: SessionContext, known: KnownStatement, source: str | Prepared, values: Sequence[Value]
+        self,
+        ctx: SessionContext,
+        known: KnownStatement,
+        source: str | Prepared,
+        values: Sequence[Value],
+        links: list[Link],
     ) -> tuple[_native.Statement, frozenset[int]]:
-        """Return the statement, and the literals whose sizes it depends on although its plan doesn't."""
+        """Return the statement, and the literals whose sizes it depends on although its plan doesn't.
+
+        `links` receives its stored programs.
+        """
         sql, cached = source if isinstance(source, str) else source.sql, known.found
         tag, template = StatementTag(known.facts, known.counter, sql, known.warnings), Template()
         if isinstance(source, str):
@@ -195,6 +214,11 @@ class NativeStatements:
             template = Template(kinds=kinds, numeric=numeric, has_cells=known.has_cells)
         params = tuple([bytes(value) if isinstance(value, bytes) else value for value in params])
         template = template._replace(params=params, given=[at for at, slot in enumerate(slots) if slot is _GIVEN])
+        if known.verb == "CALL" and cached is None:
+            unbound = statement if isinstance(source, str) else source.statement
+            call = build_call(unbound, self._services, ctx, params, is_binary=not isinstance(source, str))
+            links += call.links
+            return _native.Statement(call.native, tag, template, None, 0), frozenset()
         if cached is None or known.verb == "SET":
             if (name := classify_native(statement)) is None:
                 raise NotNativeError(PythonReason.STATEMENT_TYPE)
@@ -205,7 +229,9 @@ class NativeStatements:
         require(read_hints(statement) == Hints(), PythonReason.CLAUSE)
         self._planning.check_privileges(ctx, cached)
         charset, is_binary = self._results.charset, not isinstance(source, str)
-        plan, pinned, sized = build_command(cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary)
+        plan, pinned, sized, links[:] = build_command(
+            cached.plan, ctx, params, charset, len(known.warnings), is_binary=is_binary
+        )
         pinned, sized = pinned | cached.pinned_params, sized | cached.sized_params
         columns, names_columns = known.columns or cached.plan.columns, False
         if columns is not None and known.columns is None and cached.headings:

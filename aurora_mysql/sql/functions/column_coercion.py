@@ -12,7 +12,7 @@ from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
-from aurora_mysql.sql.parse.typed_literals import type_from_call_name
+from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER, type_from_call_name
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -93,8 +93,15 @@ def is_internal_call(node: exp.Expression) -> bool:
     return _FOR_COLUMN in node.meta or type_of(node) is not None
 
 
+def find_variable(node: exp.Expression) -> tuple[int, ColumnType] | None:
+    """Return the index and the type of the parameter if `node` is a variable in a program's compiled statement."""
+    return node.expressions[0].meta.get(VARIABLE_PARAMETER) if len(node.expressions) == 1 else None
+
+
 def type_of(node: exp.Expression) -> ColumnType | None:
     """Return the column type if `node` comes from `of_column` or is the typed value of a program's variable."""
+    if (variable := find_variable(node)) is not None:
+        return variable[1]
     annotation: ColumnType | None = node.meta.get(_OF_COLUMN)
     return annotation or (type_from_call_name(node.name) if len(node.expressions) == 1 else None)
 

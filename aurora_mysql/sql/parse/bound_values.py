@@ -108,7 +108,7 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
             literals[index] = (kind, value)
             continue
         number, value = next(remaining)
-        if isinstance(value, str | float) and _is_limit_argument(tokens, index):
+        if isinstance(value, str | float) and is_limit_argument(tokens, index):
             numeric.add(number)
             value = _row_count(value)
         elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
@@ -149,7 +149,7 @@ def _find_possible_positions(statement: Statement) -> set[int]:
     return found
 
 
-def _is_limit_argument(tokens: Sequence[str], index: int) -> bool:
+def is_limit_argument(tokens: Sequence[str], index: int) -> bool:
     """Return True if the token at `index` is an argument of LIMIT or OFFSET."""
     before = index - 3 if tokens[index - 1] == "," else index - 1
     return tokens[before].upper() in ("LIMIT", "OFFSET")

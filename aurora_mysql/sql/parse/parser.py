@@ -23,6 +23,7 @@ from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import MAX_TOKENS, double_text, split, too_many_tokens
 from aurora_mysql.sql.parse.trees import link_tree, list_nodes
+from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER, try_decode_variable
 from aurora_mysql.sql.result import Value
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
@@ -77,6 +78,10 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     lists = []
     for index, position in enumerate(fingerprint.positions):
         value = fingerprint.params[index]
+        if (variable := try_decode_variable(fingerprint.kinds[index])) is not None:
+            literals[position] = exp.Literal.number(variable[0])
+            literals[position].meta[VARIABLE_PARAMETER] = index, variable[1]
+            continue
         is_string = value is None or isinstance(value, str | bytes) or fingerprint.kinds[index] in ("*s", "*m")
         literals[position] = literal = exp.Literal(this=literal_text(value), is_string=is_string)
         literal.meta["param"] = index

@@ -102,7 +102,7 @@ TABLE = (
     Kind("DELETE", traits=_WRITE | Trait.SIDE_EFFECTS, group="delete"),
     Kind("LOAD", "dml.files.load_data:plan_load_data", _DIRECT_ONLY | _MAY_WRITE, takes_statement=True, group="insert"),
     Kind("DO", "admin.server_statements:plan_do", Trait.PREPARABLE | _MAY_WRITE),
-    Kind("CALL", "replication.replica_procedures:plan_call", Trait.PREPARABLE | _MAY_WRITE),
+    Kind("CALL", "replication.replica_procedures:plan_call", Trait.NATIVE | Trait.PREPARABLE | _MAY_WRITE),
     # Schema objects and stored programs.
     Kind("CREATE, DROP", "ddl.statements:plan_ddl", _DEFINITION | Trait.SIDE_EFFECTS,
          takes_statement=True, group="ddl"),

@@ -5,6 +5,8 @@ The type is encoded in the function name, so it is part of the statement's finge
 
 from __future__ import annotations
 
+from ast import literal_eval
+from dataclasses import astuple
 from functools import lru_cache
 
 from aurora_mysql.catalog.model import ColumnType
@@ -14,6 +16,10 @@ from aurora_mysql.sql.parse.ddl.printer import type_text
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 
 _PREFIX = "_AS_"
+#: A compiled statement has ``_VARIABLE(?b...)``. No client can write a literal of that kind, which encodes the type.
+VARIABLE_CALL, _VARIABLE_KIND = "_VARIABLE", "b"
+#: A key in the meta of that literal's node: the index of the parameter, and its type.
+VARIABLE_PARAMETER = "variable_parameter"
 #: Types whose values behave differently from the literals that represent them.
 _UNLIKE_LITERALS = frozenset(("enum", "set", "bit", "float", "date", "datetime", "timestamp", "time"))
 #: No variable can be declared larger, but a client could write the call directly.
@@ -31,6 +37,19 @@ def call_for(kind: ColumnType) -> str:
 
     text = type_text(kind) + (f" COLLATE {kind.collation}" if kind.collation else "")
     return _PREFIX + text.encode().hex().upper()
+
+
+@lru_cache(maxsize=1024)
+def encode_variable(number: int, kind: ColumnType) -> str:
+    """Return the kind of the literal that stands for the variable with this number."""
+    return _VARIABLE_KIND + repr((number, *astuple(kind))).encode().hex()
+
+
+def try_decode_variable(kind: str) -> tuple[int, ColumnType] | None:
+    if kind[:1] != _VARIABLE_KIND or len(kind) == 1:
+        return None
+    number, *fields = literal_eval(bytes.fromhex(kind[1:]).decode())
+    return number, ColumnType(*fields)
 
 
 def type_from_call_name(name: str) -> ColumnType | None:

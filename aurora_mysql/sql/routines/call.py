@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
+from typing import NamedTuple
+
 from aurora_mysql.catalog.model import Catalog, Routine, routine_level
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
@@ -9,8 +12,22 @@ from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, req
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.grammar.statements import check_tokens
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.program import program_context, routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
+
+
+class Argument(NamedTuple):
+    """An argument of CALL, with the indexes of its tokens. A plain literal also has its `value`."""
+
+    source: str
+    span: range
+    is_placeholder: bool
+    value: Value
+
+    @property
+    def is_user_variable(self) -> bool:
+        return self.source.startswith("@") and not self.source.startswith("@@")
 
 
 def procedure_name(statement: Statement, database: str) -> tuple[str, str]:
@@ -48,8 +65,8 @@ def _argument_ranges(statement: Statement) -> list[range]:
     return ranges
 
 
-def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) -> tuple[Routine, list[str], list[bool]]:
-    """Return the called procedure, the text of each argument, and whether each argument is a bound placeholder.
+def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) -> tuple[Routine, list[Argument]]:
+    """Return the called procedure and its arguments.
 
     Raises:
         MySQLError: 1046, 1305, 1318, 1370.
@@ -66,9 +83,19 @@ def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) ->
     if routine is None:
         raise mysql_error(1305, "PROCEDURE", f"{database}.{name}")
     program = routine_program(routine)
-    arguments = _argument_ranges(statement)
-    sources = [" ".join(statement.tokens[span.start : span.stop]) for span in arguments]
-    placeholders = [len(span) == 1 and span.start in statement.bound_positions for span in arguments]
-    if len(sources) != len(program.parameters):
-        raise mysql_error(1318, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(sources))
-    return routine, sources, placeholders
+    arguments = [_read_argument(statement, span) for span in _argument_ranges(statement)]
+    if len(arguments) != len(program.parameters):
+        raise mysql_error(1318, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(arguments))
+    return routine, arguments
+
+
+def _read_argument(statement: Statement, span: range) -> Argument:
+    kind, value = statement.literals.get(span.start, ("", None))
+    source, is_single = " ".join(statement.tokens[span.start : span.stop]), len(span) == 1
+    is_literal = is_single and kind in ("s", "i", "d", "f")
+    return Argument(source, span, is_single and span.start in statement.bound_positions, value if is_literal else None)
+
+
+def enter_procedure(routine: Routine, ctx: SessionContext, catalog: Catalog) -> AbstractContextManager[None]:
+    key = "PROCEDURE", routine.database, routine.name
+    return program_context(ctx, catalog, key, routine.creation, as_definer=routine.security == "DEFINER")

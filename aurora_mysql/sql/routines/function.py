@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING
@@ -11,7 +13,8 @@ from typing import TYPE_CHECKING
 from aurora_mysql.catalog.model import Catalog, ColumnType, Routine
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bound_tree.tree import FunctionSite
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
@@ -20,9 +23,10 @@ from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.routines.interpreter import Interpreter, ReturnSignal
-from aurora_mysql.sql.routines.program import program_context, routine_program
-from aurora_mysql.sql.routines.variables import new_variable, value_converter
+from aurora_mysql.sql.routines.compiled import Link, get_runner
+from aurora_mysql.sql.routines.invocation import Invocation
+from aurora_mysql.sql.routines.program import program_context, routine_program, within_statement
+from aurora_mysql.sql.routines.variables import value_converter
 
 if TYPE_CHECKING:
     from aurora_mysql.sql.context.services import InstanceServices
@@ -49,32 +53,31 @@ async def evaluate(
     Raises:
         ProgramError: any error of the function; 1264, 1406 and similar for arguments and result; 1321, 1424, 1442.
     """
-    assert services.run_inner is not None
     program = routine_program(routine)
-    saved = ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, list(ctx.warnings)
-    key = ("FUNCTION", routine.database, routine.name)
-    try:
-        parameters = {}
-        for parameter, argument in zip(program.parameters, arguments, strict=True):
-            parameters[parameter.name] = new_variable(parameter.name, parameter.type, ctx, argument)
-        assert program.returns is not None
-        interpreter = Interpreter(services.run_inner, ctx, tx, parameters, returns=program.returns.type)
-        ctx.busy_tables.extend(busy)
-        try:
-            definer = routine.security == "DEFINER"
-            with program_context(ctx, services.engine.catalog, key, routine.creation, as_definer=definer):
-                try:
-                    async for _ in interpreter.run(program.body):
-                        raise mysql_error(1415, "function")
-                except ReturnSignal as returned:
-                    return _convert_result(program.returns.type, text, returned.value, ctx)
-            raise mysql_error(1321, f"{routine.database}.{routine.name}")
-        finally:
-            del ctx.busy_tables[len(ctx.busy_tables) - len(busy) :]
-    except MySQLError as error:
-        raise ProgramError(error.errno, error.sqlstate, error.message) from None
-    finally:
-        ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, ctx.warnings[:] = saved
+    invocation = Invocation(get_runner(services), ctx, tx, program)
+    with within_statement(ctx):
+        for variable, argument in zip(program.flow.variables, arguments, strict=False):
+            invocation.store(variable, argument)
+        with _enter(routine, services, ctx, busy):
+            async for _ in invocation.run():
+                raise mysql_error(1415, "function")
+            if not invocation.frame.has_returned:
+                raise mysql_error(1321, f"{routine.database}.{routine.name}")
+            return _convert_result(program.result.type, text, invocation.frame.get(program.result.number), ctx)
+
+
+def link_function(site: FunctionSite, ctx: SessionContext) -> Link:
+    """Return a statement's function for the core. Raises the MySQLError that keeps it from running."""
+    with _enter(site.routine, site.services, ctx, site.busy_tables):
+        program = get_runner(site.services).programs.find(ctx, routine_program(site.routine))
+    return Link(json.dumps({"Call": site.name}), site.documents, program)
+
+
+def _enter(
+    routine: Routine, services: InstanceServices, ctx: SessionContext, busy: Sequence[tuple[str, str]]
+) -> AbstractContextManager[None]:
+    key, as_definer = ("FUNCTION", routine.database, routine.name), routine.security == "DEFINER"
+    return program_context(ctx, services.engine.catalog, key, routine.creation, as_definer=as_definer, busy=busy)
 
 
 def _convert_result(kind: ColumnType, text: str, value: Value, ctx: SessionContext) -> Value:

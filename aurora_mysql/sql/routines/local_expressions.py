@@ -35,7 +35,7 @@ def referenced_names(source: str, ansi_quotes: bool) -> tuple[Name, ...]:
     words = [str(t.value).lower() if t.kind in ("word", "ident") else t.text for t in tokens]
     for index, token in enumerate(tokens):
         if token.kind in ("word", "ident"):
-            *outer, row, dot = ["", "", "", *words[:index]][-3:]
+            *outer, row, dot = ["", "", "", *words[max(index - 3, 0) : index]][-3:]
             names.add((row if row in TRIGGER_ROWS and dot == "." and outer != ["."] else "", words[index]))
     return tuple(sorted(names))
 
@@ -59,18 +59,15 @@ def try_compile_local(
     if entry is None:
         if len(_compiled) >= _CACHE_SIZE:
             _compiled.clear()
-        entry = _compiled[key] = (_compile(source, ansi_quotes, types, target, run_inner, ctx), (*types, target))
+        parsed = try_parse_local(source, ansi_quotes, types, target)
+        entry = _compiled[key] = (run_inner.compile_function(*parsed, ctx) if parsed else None, (*types, target))
     return entry[0]
 
 
-def _compile(
-    source: str,
-    ansi: bool,
-    types: Sequence[ColumnType | None],
-    target: ColumnType | None,
-    run_inner: RunInner,
-    ctx: SessionContext,
-) -> RowFunction | None:
+def try_parse_local(
+    source: str, ansi: bool, types: Sequence[ColumnType | None], target: ColumnType | None
+) -> tuple[exp.Expression, Table] | None:
+    """Return an expression, and a table whose columns stand for its :func:`referenced_names`."""
     if ansi:
         return None
     try:
@@ -92,7 +89,7 @@ def _compile(
     ]
     node, table = tree.expressions[0].unalias(), Table(0, "", "", tuple(columns))
     expression = node if target is None else for_column(node, Column("", target), table)
-    return run_inner.compile_function(expression, table, ctx)
+    return expression, table
 
 
 def _as_stored(kind: ColumnType) -> ColumnType:

@@ -2,43 +2,47 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import lru_cache
 
 from aurora_mysql.catalog.model import Catalog, Creation, Event, Routine, Trigger
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
-from aurora_mysql.sql.routines.nodes import Node, Parameter
+from aurora_mysql.sql.routines.flow import Flow, Local
+from aurora_mysql.sql.routines.local_expressions import referenced_names
+from aurora_mysql.sql.routines.nodes import Parameter
 from aurora_mysql.sql.routines.parser import BodyParser, parse_parameters
 
-#: Limits program nesting, because each level uses many Python stack frames.
+#: Limits program nesting, because each level uses many stack frames, in Python and in the core.
 _MAX_DEPTH = 16
 
 
 @dataclass(frozen=True, eq=False)
 class Program:
-    """A parsed stored program. `returns` holds a function's return type as an unnamed parameter."""
+    """A stored program's control flow. `returns` holds a function's return type as an unnamed parameter."""
 
-    body: Node
+    flow: Flow
     parameters: tuple[Parameter, ...] = ()
     returns: Parameter | None = None
+
+    @property
+    def result(self) -> Local:
+        """The variable that RETURN assigns."""
+        return self.flow.variables[len(self.parameters)]
 
 
 @lru_cache(maxsize=1024)
 def routine_program(routine: Routine, *, is_new: bool = False) -> Program:
     """Parse a routine. See :class:`BodyParser` for `is_new` and the errors."""
     parameters = parse_parameters(routine.parameters, routine.kind, is_new=is_new)
-    program = _parse(routine.body, routine.kind, [p.name for p in parameters], routine.creation, is_new)
-    returns = None
-    if routine.kind == "FUNCTION":
-        returns = Parameter("", parse_type(TokenCursor.from_sql(routine.returns)))
-    return replace(program, parameters=tuple(parameters), returns=returns)
+    returns = Parameter("", parse_type(TokenCursor.from_sql(routine.returns))) if routine.kind == "FUNCTION" else None
+    return _parse(routine.body, routine.kind, parameters, routine.creation, is_new, returns)
 
 
 @lru_cache(maxsize=1024)
@@ -51,10 +55,19 @@ def event_program(event: Event, *, is_new: bool = False) -> Program:
     return _parse(event.body, "EVENT", [], event.creation, is_new)
 
 
-def _parse(source: str, kind: str, parameters: list[str], creation: Creation, is_new: bool) -> Program:
+def _parse(
+    source: str,
+    kind: str,
+    parameters: list[Parameter],
+    creation: Creation,
+    is_new: bool,
+    returns: Parameter | None = None,
+) -> Program:
     mode = parse_sql_mode(creation.sql_mode)
     source, ansi = escape_backslashes(source, mode), SqlMode.ANSI_QUOTES in mode
-    return Program(BodyParser(source, kind, parameters, ansi_quotes=ansi, is_new=is_new).parse())
+    body = BodyParser(source, kind, [one.name for one in parameters], ansi_quotes=ansi, is_new=is_new).parse()
+    columns = [name for name in referenced_names(source, ansi) if name[0]] if kind == "TRIGGER" else []
+    return Program(Flow(body, [*parameters, returns] if returns else parameters, columns), tuple(parameters), returns)
 
 
 def remaining_body(cur: TokenCursor) -> str:
@@ -75,10 +88,11 @@ def program_context(
     creation: Creation,
     *,
     as_definer: bool = True,
+    busy: Sequence[tuple[str, str]] = (),
 ) -> Iterator[None]:
     """Switch the session to a program's database, sql_mode and definer while the program runs.
 
-    `name` is (kind, database, name).
+    `name` is (kind, database, name). `busy` lists the invoking statement's tables, which the program must not write.
 
     Raises:
         MySQLError: 1449 if the definer does not exist; 1456 or 1424 for nesting that is too deep or recursive.
@@ -100,11 +114,25 @@ def program_context(
         user, roles = definer, definer.default_roles
     saved = ctx.user, ctx.roles, ctx.database, ctx.settings.sql_mode_text
     ctx.programs.append(name)
+    ctx.busy_tables.extend(busy)
     ctx.user, ctx.roles, ctx.database = user, roles, database
     ctx.set_variables({"sql_mode": creation.sql_mode})
     try:
         yield
     finally:
         ctx.programs.pop()
+        del ctx.busy_tables[len(ctx.busy_tables) - len(busy) :]
         ctx.user, ctx.roles, ctx.database, mode = saved
         ctx.set_variables({"sql_mode": mode})
+
+
+@contextmanager
+def within_statement(ctx: SessionContext) -> Iterator[None]:
+    """Keep a function or trigger from changing what the client sees for its statement. Errors become ProgramError."""
+    saved = ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, list(ctx.warnings)
+    try:
+        yield
+    except MySQLError as error:
+        raise ProgramError(error.errno, error.sqlstate, error.message) from None
+    finally:
+        ctx.last_insert_id, ctx.row_count, ctx.found_rows, ctx.id_from_function, ctx.warnings[:] = saved

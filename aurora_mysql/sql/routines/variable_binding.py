@@ -1,4 +1,4 @@
-"""Substitute the values of local variables into a stored program's SQL statements.
+"""Finds the variables in a stored program's statements, and substitutes their values for a plain statement.
 
 With ``v = 5``, ``SELECT v FROM t WHERE a = v`` becomes ``SELECT 5 AS `v` FROM t WHERE a = 5``.
 """
@@ -48,12 +48,30 @@ _COMPARISONS = word_set("= <=> <> != < <= > >= LIKE")
 _NUMERIC_OPERATORS = NUMERIC_OPERATORS | {"AS"}
 _CLAUSES = word_set("SELECT WHERE ON SET UPDATE VALUES LIMIT")
 
-#: Return the type and value of a variable, or of a (row, column). The type is None if the name is not a variable.
-Lookup = Callable[[str], tuple[ColumnType | None, Value]]
-RowLookup = Callable[[str, str], tuple[ColumnType | None, Value]]
+#: Return the type and value of a ("", variable) or a (row, column). The type is None if the name is not a variable.
+Lookup = Callable[[tuple[str, str]], tuple[ColumnType | None, Value]]
 
 
-def bind_variables(statement: Statement, variable: Lookup, row_column: RowLookup | None) -> Statement:
+def find_references(statement: Statement, *, has_rows: bool) -> dict[int, tuple[str, str]]:
+    """Return the names that may be variables, or columns of a trigger's rows, by the index of their first token."""
+    tokens, found = statement.tokens, {}
+    positions = _value_positions(statement.type, tuple(tokens))
+    for index, token in enumerate(tokens):
+        if index in statement.literals or not (token[0].isalpha() or token[0] in "`_"):
+            continue
+        name, following = token.strip("`").lower(), tokens[index + 1] if index + 1 < len(tokens) else ""
+        if following == "." and name in TRIGGER_ROWS and has_rows and tokens[index - 1] != ".":
+            found[index] = name, tokens[index + 2].strip("`")
+        elif following not in ("(", ".") and index in positions:
+            found[index] = "", name
+    return found
+
+
+def list_lone_items(statement: Statement) -> frozenset[int]:
+    return _single_token_items(tuple(statement.tokens))
+
+
+def bind_variables(statement: Statement, look_up: Lookup, *, has_rows: bool) -> Statement:
     """Return `statement` with variables and columns of NEW and OLD replaced by their values.
 
     As in MySQL, a variable shadows a column of the same name, except where only a column is valid: in an INSERT's
@@ -66,29 +84,20 @@ def bind_variables(statement: Statement, variable: Lookup, row_column: RowLookup
     #: Tokens to insert before and after a value, by token index.
     wrappers: dict[int, tuple[list[str], list[str]]] = {}
     key = tuple(tokens)
-    positions, items = _value_positions(statement.type, key), _single_token_items(key)
-    for index, token in enumerate(tokens):
-        if index in statement.literals or not (token[0].isalpha() or token[0] in "`_"):
+    items = _single_token_items(key)
+    for index, name in find_references(statement, has_rows=has_rows).items():
+        token, (declared, value) = tokens[index], look_up(name)
+        if declared is None:
             continue
-        name = token.strip("`").lower()
-        following = tokens[index + 1] if index + 1 < len(tokens) else ""
-        before = tokens[index - 1].upper() if index else ""
-        if following == "." and name in TRIGGER_ROWS and row_column is not None and before != ".":
-            declared, value = row_column(name, tokens[index + 2].strip("`"))
+        if name[0]:
             removed |= {index + 1, index + 2}
-        elif following in ("(", ".") or index not in positions:
-            continue
-        else:
-            declared, value = variable(name)
-            if declared is None:
-                continue
-        if declared is not None and value is not None:
+        if value is not None:
             value, first, last = _typed_literal(statement, index, declared, value)
             if not first and isinstance(value, int) and index in _sort_item_starts(key):
                 first, last = ["COALESCE", "("], [")"]  # A bare number would be the position of a select item.
             if first:
                 wrappers[index] = first, last
-        if index in items and following != ".":
+        if index in items:
             wrappers.setdefault(index, ([], []))[1].extend(("AS", f"`{token.strip('`')}`"))
         kind, bound_value, texts[index] = to_literal(value)
         if kind:
@@ -117,18 +126,18 @@ def _typed_literal(
             return value, ["_binary"], []
         if declared.name == "json":
             return value, ["CAST", "("], ["AS", "JSON", ")"]
-        if needs_call(declared) and not isinstance(value, ZeroDate) and not _is_search_operand(statement, index):
+        if needs_call(declared) and not isinstance(value, ZeroDate) and not is_search_operand(statement, index):
             return repr(value) if isinstance(value, float) else value, [call_for(declared), "("], [")"]
-    if isinstance(value, str) and not _is_column_operand(statement, index):
+    if isinstance(value, str) and not is_column_operand(statement, index):
         charset = ["USING", f"`{declared.charset}`", ")"]
-        if _is_case_sensitive(declared):
+        if has_case_sensitive_collation(declared):
             return value, ["(", "CONVERT", "("], [*charset, "COLLATE", f"`{declared.collation}`", ")"]
         if declared.charset in WIDE_CHARSETS or (declared.charset in NON_UTF8_CODECS and not value.isascii()):
             return value, ["CONVERT", "("], charset
     return value, [], []
 
 
-def _is_search_operand(statement: Statement, index: int) -> bool:
+def is_search_operand(statement: Statement, index: int) -> bool:
     """Return True if the name at `index` is in a WHERE, ON or LIMIT clause and is not used as a number.
 
     A bare literal has the same meaning there, and lets the statement find and lock rows through an index.
@@ -153,14 +162,14 @@ def _format_fraction(value: Value, declared: ColumnType) -> Value:
     return format_time(value, declared.scale) if isinstance(value, dt.timedelta) else value
 
 
-def _is_case_sensitive(declared: ColumnType) -> bool:
+def has_case_sensitive_collation(declared: ColumnType) -> bool:
     """Return True if the type has a case-sensitive collation, which a bare literal would lose."""
     return declared.charset is not None and (
         (declared.collation or "").endswith("_bin") or is_case_sensitive(declared.collation)
     )
 
 
-def _is_column_operand(statement: Statement, index: int) -> bool:
+def is_column_operand(statement: Statement, index: int) -> bool:
     """Return True if the name at `index` may be compared with or assigned to a column.
 
     The column's collation must then apply, so that its index can be used.

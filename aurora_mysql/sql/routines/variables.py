@@ -1,4 +1,4 @@
-"""Hold the variables of a running stored program and evaluate expressions over them."""
+"""Reads and assigns a running stored program's variables, and evaluates the expressions that the core declines."""
 
 from __future__ import annotations
 
@@ -6,23 +6,24 @@ import datetime as dt
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any, Protocol
+from typing import Any
 
 from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import Converter, Warn, converter
 from aurora_mysql.catalog.values.zero_date import DateRules
+from aurora_mysql.core._native import Frame
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
+from aurora_mysql.sql.routines.flow import Local, Test
 from aurora_mysql.sql.routines.local_expressions import Name, referenced_names, try_compile_local
-from aurora_mysql.sql.routines.nodes import Handler
+from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variable_binding import bind_variables
+from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
 from aurora_mysql.sql.type_rules.result_coercion import (
     convert_rows,
     find_converters,
@@ -30,7 +31,6 @@ from aurora_mysql.sql.type_rules.result_coercion import (
     parse_shown_decimals,
     to_user_variables,
 )
-from aurora_mysql.sql.type_rules.truth import is_true
 from aurora_mysql.sql.type_rules.types import from_column_type
 from aurora_mysql.sql.udf.temporal_text import read_datetime
 from aurora_mysql.util.closing_stream import close
@@ -39,51 +39,6 @@ from aurora_mysql.util.memoize import bounded_cache
 _LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")
 #: A type that accepts any value unchanged, like a user variable.
 _ANY = ColumnType("json")
-
-
-@dataclass(slots=True)
-class Variable:
-    """A local variable. `convert` converts a value to the declared `type`."""
-
-    value: Value
-    convert: Converter
-    type: ColumnType
-
-
-@dataclass(slots=True, eq=False)
-class Scope:
-    """The state of a running block. `open` holds each open cursor's columns and unfetched rows."""
-
-    variables: dict[str, Variable] = field(default_factory=dict)
-    queries: dict[str, Statement] = field(default_factory=dict)
-    open: dict[str, tuple[Sequence[ResultColumn], list[Sequence[Value]]]] = field(default_factory=dict)
-    handlers: list[Handler] = field(default_factory=list)
-
-
-class RowAccess(Protocol):
-    """Gives a trigger access to its NEW and OLD rows. Column names are case-insensitive."""
-
-    @property
-    def is_new_writable(self) -> bool:
-        """True in a trigger that may assign the columns of NEW."""
-        ...
-
-    def get(self, row: str, column: str) -> Value:
-        """Return a column's value. Raises 1054, 1363."""
-        ...
-
-    def column_type(self, row: str, column: str) -> ColumnType | None:
-        """Return the column's type, or None if the row or column does not exist."""
-        ...
-
-    async def set_new(self, column: str, value: Value) -> None:
-        """Assign a column of NEW. Raises 1054, 1362."""
-        ...
-
-
-def new_variable(name: str, kind: ColumnType, ctx: SessionContext, value: Value, row: int = 1) -> Variable:
-    convert = value_converter(name, kind, ctx)
-    return Variable(None if value is None else convert(value, row, ctx.warn), convert, kind)
 
 
 def value_converter(name: str, kind: ColumnType, ctx: SessionContext) -> Converter:
@@ -110,104 +65,104 @@ def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules, zone
 
 
 class Variables:
-    """The scopes of the running blocks, innermost last, and a trigger's `rows`. See :class:`Interpreter` for `tx`."""
+    """The variables that one instruction sees. Outside a stored program there is no frame, and so there are none."""
 
     def __init__(
         self,
-        run_inner: RunInner,
+        runner: RunInner,
         ctx: SessionContext,
-        tx: Transaction | None,
-        parameters: Mapping[str, Variable],
-        rows: RowAccess | None = None,
+        tx: Transaction | None = None,
+        frame: Frame | None = None,
+        rows: TriggerRows | None = None,
     ) -> None:
-        self._run_inner, self._ctx, self._tx, self._rows = run_inner, ctx, tx, rows
-        self._scopes = [Scope(dict(parameters))]
+        self.runner, self.ctx, self.tx, self.frame, self.rows = runner, ctx, tx, frame, rows
+        self.names: Mapping[str, Local] = {}
+
+    def resolve(self, name: Name) -> tuple[int, ColumnType, Value] | None:
+        """Return the number, type and value of a variable or a row's column, or None for any other name."""
+        if self.frame is None:
+            return None
+        if name[0]:
+            return None if self.rows is None else self.rows.resolve(*name, self.frame, self.ctx)
+        variable = self.names.get(name[1])
+        return None if variable is None else (variable.number, variable.type, self.frame.get(variable.number))
+
+    def look_up(self, name: Name) -> tuple[ColumnType | None, Value]:
+        found = self.resolve(name)
+        return (None, None) if found is None else found[1:]
+
+    def find_target(self, source: str) -> Name | None:
+        """Return the local variable or the writable column of NEW that `source` names, if any."""
+        row, _, column = (part.strip().strip("`") for part in source.lower().partition("."))
+        if row == "new" and self.rows is not None and self.rows.find_position((row, column)) is not None:
+            return (row, column) if self.rows.trigger.timing == "BEFORE" else None
+        return ("", name) if (name := source.strip("`").lower()) in self.names else None
+
+    def store(self, variable: Local, value: Value, row: int = 1) -> None:
+        """Convert a value to the variable's type, and assign it. Messages name the number `row`."""
+        assert self.frame is not None
+        convert = value_converter(variable.name, variable.type, self.ctx)
+        self.frame.set(variable.number, None if value is None else convert(value, row, self.ctx.warn))
 
     def assign(self, name: str, value: Value) -> None:
-        """Set a user variable, or a local variable after converting the value to its type."""
+        """Set a user variable or a local variable."""
         if name.startswith("@"):
-            self._ctx.user_variables[name[1:].strip("`")] = value
-            return
-        variable = self.variable(name)
-        if variable is None:
-            raise mysql_error(1327, name)
-        variable.value = None if value is None else variable.convert(value, 1, self._ctx.warn)
+            self.ctx.user_variables[name[1:].strip("`")] = value
+        else:
+            self.store(self.names[name], value)
 
-    async def assign_new(self, column: str, value: Value) -> None:
-        """Set a column of a trigger's NEW row. Raises 1054, 1362."""
-        assert self._rows is not None
-        await self._rows.set_new(column, value)
+    def assign_name(self, name: Name, value: Value) -> None:
+        """Set a variable or a column of NEW."""
+        if name[0]:
+            assert self.rows is not None and self.frame is not None
+            self.rows.assign(name[1], value, self.frame, self.ctx)
+        else:
+            self.assign(name[1], value)
 
-    def find_new_column(self, source: str) -> str:
-        """Return the column's lower-case name if `source` is ``NEW.column`` in a BEFORE trigger, and otherwise ''."""
-        row, _, column = (part.strip().strip("`") for part in source.lower().partition("."))
-        return column if row == "new" and self._rows is not None and self._rows.is_new_writable else ""
+    def bind(self, statement: Statement) -> Statement:
+        return bind_variables(statement, self.look_up, has_rows=self.rows is not None)
 
-    def target_type(self, source: str) -> ColumnType | None:
-        """Return the type of the local variable or writable column of NEW that `source` names, if any."""
-        column = self.find_new_column(source)
-        return self._lookup(("new", column) if column else ("", source.strip("`").lower()))[0]
-
-    def variable(self, name: str) -> Variable | None:
-        for scope in reversed(self._scopes):
-            if name in scope.variables:
-                return scope.variables[name]
-        return None
-
-    def _lookup_row_column(self, row: str, column: str) -> tuple[ColumnType | None, Value]:
-        assert self._rows is not None
-        return self._rows.column_type(row, column), self._rows.get(row, column)
-
-    def _bind(self, statement: Statement) -> Statement:
-        return bind_variables(
-            statement, lambda name: self._lookup(("", name)), None if self._rows is None else self._lookup_row_column
-        )
+    def try_bind_typed(self, statement: Statement) -> Statement | None:
+        return try_bind_parameters(statement, self.resolve, has_rows=self.rows is not None)
 
     async def evaluate(self, source: str, target: ColumnType | None = None) -> Value:
         """Evaluate an expression for a destination of type `target`. Raises 1242 and any error of the expression.
 
         The target is needed here because some conversions depend on the expression's type and not only on its value.
         """
-        variable = self.variable(source.strip("`").lower())
-        if variable is not None and (target is None or target == variable.type):
-            return variable.value
-        ansi_quotes = self._ctx.settings.ansi_quotes
-        operands = [self._lookup(name) for name in referenced_names(source, ansi_quotes)]
-        local = try_compile_local(
-            source, ansi_quotes, [kind for kind, _ in operands], self._ctx, self._run_inner, target
-        )
+        kind, value = self.look_up(("", source.strip("`").lower()))
+        if kind is not None and target in (None, kind):
+            return value
+        ansi_quotes = self.ctx.settings.ansi_quotes
+        operands = [self.look_up(name) for name in referenced_names(source, ansi_quotes)]
+        local = try_compile_local(source, ansi_quotes, [kind for kind, _ in operands], self.ctx, self.runner, target)
         if local is not None:
             with suppress(RestartInDuckDB):
-                return local(tuple([value for _, value in operands]), (), self._ctx)
-        if target is not None and from_column_type(target).numeric and self.is_member(source):
-            source = f"{source} + 0"
-        return await query_value(
-            self._bind(_expression_query(source, ansi_quotes)), self._run_inner, self._ctx, self._tx, target
-        )
+                return local(tuple([value for _, value in operands]), (), self.ctx)
+        return await query_value(self.bind(self.build_query(source, target)), self.runner, self.ctx, self.tx, target)
+
+    def build_query(self, source: str, target: ColumnType | None) -> Statement:
+        """Return the SELECT that evaluates an expression for a destination of type `target`."""
+        is_number = target is not None and from_column_type(target).numeric and self.is_member(source)
+        return _expression_query(f"{source} + 0" if is_number else source, self.ctx.settings.ansi_quotes)
+
+    def build_condition(self, test: Test) -> str:
+        if test.operand is None:
+            return test.condition
+        # Unlike the CASE expression, the statement keeps only the text of an ENUM or SET value.
+        return f"{'CONCAT' * self.is_member(test.operand)}({test.operand}) = ({test.condition})"
 
     def is_member(self, source: str) -> bool:
         """Return True if the expression `source` is only the name of an ENUM or SET variable or row column."""
         if not _LONE_NAME.fullmatch(source):
             return False
-        kinds = (self._lookup(name)[0] for name in referenced_names(source, self._ctx.settings.ansi_quotes))
+        kinds = (self.look_up(name)[0] for name in referenced_names(source, self.ctx.settings.ansi_quotes))
         return any(kind is not None and kind.name in ("enum", "set") for kind in kinds)
 
-    def _assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
-        row = _convert_row(row, columns, [self._lookup(("", name))[0] for name in names])
+    def assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
+        row = _convert_row(row, columns, [self.look_up(("", name))[0] for name in names])
         for name, value in zip(names, row, strict=True):
             self.assign(name, value)
-
-    def _lookup(self, name: Name) -> tuple[ColumnType | None, Value]:
-        """Return the type and value of a variable or row column, or (None, None) for any other name."""
-        row, column = name
-        if row:
-            kind = None if self._rows is None else self._rows.column_type(row, column)
-            return kind, None if kind is None or self._rows is None else self._rows.get(row, column)
-        variable = self.variable(column)
-        return (None, None) if variable is None else (variable.type, variable.value)
-
-    async def _is_true(self, source: str) -> bool:
-        return is_true(await self.evaluate(source))
 
 
 def _convert_row(

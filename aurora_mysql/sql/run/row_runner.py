@@ -14,7 +14,7 @@ from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rowstore.lookup import NotLoadedError, TableView
 from aurora_mysql.engine.time_slice import TimeSlice
-from aurora_mysql.engine.transaction.read_view import may_have_mixed_states
+from aurora_mysql.engine.transaction.read_view import hold_view, may_have_mixed_states
 from aurora_mysql.engine.transaction.row_reads import duplicates_of, open_table, read_row
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import unsupported
@@ -29,8 +29,23 @@ from aurora_mysql.sql.result import Value
 MAX_SCANNED_ROWS = 3000
 #: DuckDB needs about this much memory to sort a typical row.
 _SORTED_ROW_BYTES = 512
-#: A query with an inverted index may do this much work, which is enough for about 100,000 short rows.
+#: A query with an inverted index or a stored function may do this much work, enough for about 100,000 short rows.
 _MAX_TERM_WORK = 30_000_000
+
+
+def _mark_effects(program: RowProgram, run: Run) -> Callable[[], None] | None:
+    """Return the function that undoes the effects of a program's stored functions, before DuckDB calls them again."""
+    tx, variables = run.tx, run.ctx.user_variables
+    if not program.functions or tx is None or all(site.is_pure for site in program.functions):
+        return None
+    mark, saved = tx.statement_mark(), variables.copy()
+
+    def undo() -> None:
+        tx.rollback_to_mark(mark)
+        variables.clear()
+        variables.update(saved)
+
+    return undo
 
 
 class RowRun:
@@ -45,6 +60,7 @@ class RowRun:
         self.ctx, self.tx, self._stored_tables = attempt.run.ctx, tx, stored_tables
         self._start_lsn, self._warning_count = tx.engine.visible_lsn, len(self.ctx.warnings)
         self._fetched, self._owns_view, self._held_view = 0, False, tx.holds_view
+        self._undo_effects = _mark_effects(program, attempt.run)
 
     async def advance(self) -> None:
         """Run until the attempt has found all rows, or has a batch of packets. Raises RestartInDuckDB."""
@@ -76,6 +92,8 @@ class RowRun:
     def give_up(self) -> None:
         """Remove the warnings, and record why DuckDB runs the query."""
         del self.ctx.warnings[self._warning_count :]
+        if self._undo_effects is not None:
+            self._undo_effects()
         note_duckdb_reason(self.ctx, self.attempt.reason)
 
     def share_view(self) -> None:
@@ -103,6 +121,8 @@ async def start_run(
     if not has_terms and program.native.should_skip():
         note_duckdb_reason(ctx, DuckDbReason.MANY_ROWS)
         return None
+    if program.functions:
+        hold_view(tx)
     views: list[TableView | None] = []
     may_scan = encoder is not None and _is_large_dump(program, tx)
     for use in program.tables:
@@ -119,7 +139,7 @@ async def start_run(
         attempt.execution.encode_with(encoder, ctx.wire_format == "binary", has_budget and program.is_repeatable)
     if has_budget:
         attempt.execution.start_budget()
-    elif has_terms:
+    if has_terms or program.functions:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
     return RowRun(program, attempt, tx, stored_tables=stored_tables)
 
@@ -159,10 +179,15 @@ async def try_run(
 
 async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:
     """Return the value of a program without tables. Raises RestartInDuckDB for a rare value, and MySQLError."""
-    attempt = Attempt(program, run, inputs, has_own_clock=False)
-    while (request := attempt.step()) is not None:
-        assert isinstance(request[0], PythonFunction)
-        await attempt.call(request[0], request[1])
+    attempt, undo_effects = Attempt(program, run, inputs, has_own_clock=False), _mark_effects(program, run)
+    try:
+        while (request := attempt.step()) is not None:
+            assert isinstance(request[0], PythonFunction)
+            await attempt.call(request[0], request[1])
+    except RestartInDuckDB:
+        if undo_effects is not None:
+            undo_effects()
+        raise
     return attempt.found.rows[0][0]
 
 

@@ -29,6 +29,8 @@ pub enum Declined {
     PageWait,
     /// The computation of a value has panicked. If it does so on the event loop too, the statement fails.
     Panic,
+    /// An instruction of a stored program needs Python, or is not compiled yet.
+    Program,
     SessionState,
     TransactionControl,
     Trigger,
@@ -50,6 +52,7 @@ impl Declined {
             Self::ManyRows => "many_rows",
             Self::NotInRowStore => "not_in_row_store",
             Self::PageWait => "page_wait",
+            Self::Program => "stored_program",
             Self::SessionState => "session_state",
             Self::TransactionControl => "transaction_control",
             Self::Trigger => "table",
@@ -75,6 +78,8 @@ pub struct TableSnapshot {
 /// The values of FOUND_ROWS() and LAST_INSERT_ID(), if they are from statements that the core has just run.
 #[derive(Clone, Copy, Default)]
 pub struct SessionResults {
+    /// ROW_COUNT(), which the core knows only within a stored program.
+    pub row_count: Option<i64>,
     pub found_rows: Option<u64>,
     pub last_insert_id: Option<u64>,
 }
@@ -87,6 +92,11 @@ pub struct SessionFlags {
     pub checks_foreign_keys: bool,
     /// False if `SET timestamp` has fixed the session's time.
     pub uses_real_time: bool,
+    /// The value of NOW() that a statement shares with its functions and triggers.
+    pub clock_us: Option<i64>,
+    /// The status flags and the kind of the packets that end a procedure's result sets.
+    pub status: u16,
+    pub deprecates_eof: bool,
     /// No function needs to warn about a result of this size.
     pub max_string_bytes: usize,
     /// The catalog has changed while a command waited for a lock. Only that command may still run, and only on the
@@ -123,6 +133,17 @@ pub struct Written {
     /// The new value of LAST_INSERT_ID(), if the statement changes it.
     pub last_insert_id: Option<u64>,
     pub info: String,
+    pub results: Option<Box<ResultSets>>,
+}
+
+/// The result sets of a CALL. They are sent with its OK packet, and so after its commit.
+#[derive(Default)]
+pub struct ResultSets {
+    pub packets: Vec<u8>,
+    /// Wraps around like a sequence number.
+    pub packet_count: u8,
+    pub rows_sent: u64,
+    pub found_rows: Option<u64>,
 }
 
 /// A native session declines a larger response, which the event loop then streams at the client's pace. With its column

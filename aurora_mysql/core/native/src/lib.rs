@@ -28,6 +28,7 @@ mod python;
 mod quarantine;
 mod redo;
 mod result;
+mod routine;
 mod routing;
 mod rows;
 mod session;

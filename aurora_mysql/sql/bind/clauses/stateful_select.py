@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 
 from aurora_mysql.sql.bind.clauses.order import bind_count
+from aurora_mysql.sql.bind.operations.literals import bind_constant
+from aurora_mysql.sql.bind.output import bind_item
 from aurora_mysql.sql.bind.protocols import QueryBinder
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundLiteral
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, OutputColumn, Ties
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm
@@ -17,7 +18,7 @@ from aurora_mysql.sql.plan.dependencies import STATE
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.type_rules import types
 
-_NO_VALUE = BoundLiteral("literal", types.NULL, value=None), OutputColumn("", types.NULL)
+_NO_VALUE = bind_constant(types.NULL, None), OutputColumn("", types.NULL)
 
 
 def divide(
@@ -63,6 +64,8 @@ def divide(
     query.having = [e for e, test in zip(select.having, block.having, strict=True) if not is_stateful(test)]
     if sorts_first:
         query.order, query.has_implied_order = select.order, select.has_implied_order
+    if state.has_calls and sorts_first and not (group or block.windows or block.having or state.hidden_items):
+        state.input_select = replace(block, items=tuple(map(bind_item, query.items, query.columns)))
     return query
 
 

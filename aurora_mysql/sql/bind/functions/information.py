@@ -31,7 +31,7 @@ from aurora_mysql.sql.type_rules.literals import string_double
 
 def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> BoundExpr:
     result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
-    if e.operation in ("found_rows", "last_insert_id"):
+    if e.operation in ("found_rows", "last_insert_id", "row_count"):
         fallback = PythonFunction(lambda run: read(run.ctx))
         result.row_form = tree.Call(e.type, opcode={"session": e.operation}, fallback=fallback)
     return result

@@ -12,6 +12,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Routine, routine_level
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
+from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.operations.casts import bind_for_column
@@ -21,7 +22,7 @@ from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
-from aurora_mysql.sql.bound_tree.tree import Expr, PythonCall, PythonFunction, Run
+from aurora_mysql.sql.bound_tree.tree import Expr, FunctionSite, PythonCall, PythonFunction, Run
 from aurora_mysql.sql.context.required_privileges import get_security_context, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import needs_conversion
@@ -95,7 +96,9 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     ]
     # In a condition, a deterministic call with constant arguments is evaluated once.
     once = routine.deterministic and constant and scope.clause in _CONDITIONS
-    per_row = not is_pure(routine, plan_ctx.catalog) and not once
+    documents = tuple(e.type.kind == "json" for e in arguments)
+    site = FunctionSite(routine, documents, context.tables, is_pure(routine, plan_ctx.catalog), plan_ctx.services)
+    per_row = not site.is_pure and not once
     source_text = f"{name}({', '.join(n.sql(dialect='mysql') for n in nodes)})"
     date_arguments = tuple(e.type.kind in ("date", "datetime") for e in arguments)
     call = StoredCall(routine, source_text, per_row, date_arguments)
@@ -109,11 +112,16 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
         is_default = t.collation == plan_ctx.settings.collation_connection
         t = replace(t, collation=None) if is_default else replace(t, coercible=True)
     e = binder.add_row_form(BoundStoredCall("stored_call", t, arguments, number=len(context.stored_calls) - 1), None)
-    if (state := binder.state) is not None:
-        function = PythonFunction(partial(_call, call, t.kind, plan_ctx.services), may_wait=True, runs_query=True)
+    # A query of tables may evaluate an expression again, for example after a lock wait.
+    is_called_once = context.is_for_rows_only or called.root().find(exp.Table) is None
+    if (state := binder.state) is not None or site.is_pure or is_called_once:
+        function = PythonFunction(
+            partial(_call, site, source_text, t.kind), may_wait=True, runs_query=True, stored=site
+        )
         values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
-        is_stateful = state.has_calls and scope.clause not in _CONDITIONS
-        e.row_form = PythonCall(t, values, function=function, is_volatile=True, is_stateful=is_stateful)
+        is_stateful = state is not None and state.has_calls and scope.clause not in _CONDITIONS
+        is_volatile = state is not None or not site.is_pure
+        e.row_form = PythonCall(t, values, function=function, is_volatile=is_volatile, is_stateful=is_stateful)
     return e
 
 
@@ -125,10 +133,11 @@ def _bind_argument(e: BoundExpr, kind: str) -> Expr:
         return value
 
 
-async def _call(call: StoredCall, kind: str, services: InstanceServices, run: Run, *arguments: Value) -> Value:
-    """Call a function for the row executor. The statement's plan has marked the tables that it may not write."""
+async def _call(site: FunctionSite, text: str, kind: str, run: Run, *arguments: Value) -> Value:
+    """Call a function for the row executor."""
     assert run.tx is not None
-    value = await evaluate(call.routine, call.text, arguments, services, run.ctx, run.tx, ())
+    hold_view(run.tx)
+    value = await evaluate(site.routine, text, arguments, site.services, run.ctx, run.tx, site.busy_tables)
     if isinstance(value, str) and kind in ("decimal", "wide"):
         return Decimal(value)
     return decode_zero_date(value) if isinstance(value, str) and kind in ("date", "datetime") else value

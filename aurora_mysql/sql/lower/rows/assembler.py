@@ -210,7 +210,10 @@ class Assembler:
         uses = dict(self._tables)
         for at in self.scanned_tables:
             uses[at] = replace(uses[at], is_scanned=True, scanned_instead=self._scanned_instead.get(at, ()))
-        return RowProgram(native, tuple(uses.values()), tuple(self._calls), self.needs_python, size_bytes)
+        functions = tuple([one.stored for one in self._calls if isinstance(one, PythonFunction) and one.stored])
+        return RowProgram(
+            native, tuple(uses.values()), tuple(self._calls), self.needs_python, size_bytes, functions=functions
+        )
 
 
 def describe_zone(zone: tzinfo) -> bytes | int:

@@ -19,6 +19,7 @@ from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Ru
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.links import StatementLinks
 
 #: What a request counts in the executor's units of work. One that may wait queries DuckDB.
 CALL_WORK, WAITING_WORK = 200, 20_000
@@ -58,7 +59,18 @@ class Attempt:
     Without `has_own_clock`, the program asks for the statement's time, which it shares with other executions.
     """
 
-    __slots__ = ("_first_table", "_program", "_views", "declined", "execution", "found", "has_packets", "reason", "run")
+    __slots__ = (
+        "_first_table",
+        "_links",
+        "_program",
+        "_views",
+        "declined",
+        "execution",
+        "found",
+        "has_packets",
+        "reason",
+        "run",
+    )
 
     found: Found
 
@@ -79,7 +91,8 @@ class Attempt:
         self.has_packets = False
         tables = [None if view is None else view.stored.open_for_search(min(view.lsn, lsn)) for view in views]
         self._first_table = next(filter(None, tables), (None,))[0]
-        uses_real_time = has_own_clock and not run.ctx.variables.get("timestamp")
+        self._links: StatementLinks | None = None
+        uses_real_time = has_own_clock and not program.functions and not run.ctx.variables.get("timestamp")
         is_reader = run.tx is not None and not run.tx.engine.is_writer
         self.execution = Execution(
             program.native, inputs, tables, uses_real_time, get_max_string_bytes(run.ctx), is_reader
@@ -100,6 +113,10 @@ class Attempt:
             if arguments and self.run.tx is not None:
                 await fetch_pages(self.run.tx.engine.executor, arguments[0])
             await TimeSlice(self.run.ctx).yield_now()
+        elif function.stored is not None:
+            self.answer(await function.call(self.run, *arguments), CALL_WORK)
+            self._links = self._links or StatementLinks(function.stored.services, self._program.functions)
+            self._links.refresh(self.execution, self.run.ctx)
         elif function.may_wait:
             self.answer(await function.call(self.run, *arguments), WAITING_WORK)
         elif _is_slow(function, arguments):

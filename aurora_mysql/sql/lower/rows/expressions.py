@@ -166,7 +166,11 @@ class ExpressionCompiler(ABC):
         return self.code.compute("Random")
 
     def _compile_python_call(self, expr: tree.PythonCall) -> Register:
-        self.is_volatile |= expr.is_volatile or expr.is_stateful
+        site = expr.function.stored
+        self.is_volatile |= expr.is_volatile or expr.is_stateful or site is not None
+        if site is not None:
+            arguments = self.compile_all(expr.operands)
+            return self.code.compute("Invoke", site.name, self.code.add_call(expr.function), arguments)
         self.code.needs_python |= not expr.function.is_pure
         return self.request(expr.function, self.compile_all(expr.operands))
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
-from aurora_mysql.sql.bound_tree.tree import PythonFunction
+from aurora_mysql.sql.bound_tree.tree import FunctionSite, PythonFunction
 from aurora_mysql.sql.plan.searches import Search
 
 
@@ -59,6 +59,7 @@ class RowProgram:
         text_results: the positions of a query's strings, which may be formatted DECIMALs.
         is_repeatable: DuckDB returns the same rows in the same order, so rows can be sent before the program halts.
         is_dump: it returns columns of all rows of one table, in the order in which it reads them.
+        functions: its calls of stored functions.
     """
 
     native: _native.Program
@@ -69,6 +70,7 @@ class RowProgram:
     text_results: frozenset[int] = frozenset()
     is_repeatable: bool = False
     is_dump: bool = False
+    functions: tuple[FunctionSite, ...] = ()
 
     def __sizeof__(self) -> int:
         return self.size_bytes

@@ -5,8 +5,10 @@ from __future__ import annotations
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.routines.interpreter import Interpreter
+from aurora_mysql.sql.routines.conditions import build_signal, read_diagnostics, report_unhandled
+from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
 from aurora_mysql.sql.routines.parser import BodyParser
+from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.admin.action import ActionPlan
 
 
@@ -20,7 +22,11 @@ def plan_diagnostics(statement: Statement, plan_ctx: PlanContext) -> Plan:
 
     async def run(ctx: SessionContext) -> None:
         assert plan_ctx.services.run_inner is not None
-        async for _ in Interpreter(plan_ctx.services.run_inner, ctx, ctx.transaction, {}).run(body):
-            raise AssertionError("none of these has rows")
+        variables = Variables(plan_ctx.services.run_inner, ctx, ctx.transaction)
+        if isinstance(body, Signal):
+            report_unhandled(await build_signal(body, variables), ctx)
+        else:
+            assert isinstance(body, Diagnostics)
+            await read_diagnostics(body, variables)
 
     return ActionPlan(run)

@@ -23,6 +23,7 @@ from aurora_mysql.sql.lower.rows.attempt import compute_now
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
 from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import compute_waiting
 
@@ -34,7 +35,7 @@ class CompiledExpression:
     Attributes:
         pinned: the literals whose values the program depends on; `sized`, those whose numbers of digits it does.
         is_constant: all rows of a statement get one value, as from NOW() but not from UUID().
-        may_wait: every evaluation asks DuckDB or a slow function.
+        may_wait: every evaluation asks DuckDB, a slow function or a stored one.
     """
 
     program: RowProgram
@@ -75,11 +76,11 @@ class CompiledExpression:
 def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> CompiledExpression | None:
     """Compile `node` over a stored row of `table`. A TIMESTAMP result is in the session's time zone.
 
-    Return None if only a query can evaluate it, which also reports its errors: it reads a table or a user variable, or
-    calls a stored function.
+    Return None if only a query can evaluate it, which also reports its errors: it reads a table or a user variable.
     """
     nodes = list_nodes(node)
     literals = tuple(sorted({part.meta["param"] for part in nodes if "param" in part.meta}))
+    literals += tuple(part.meta[VARIABLE_PARAMETER][0] for part in nodes if VARIABLE_PARAMETER in part.meta)
     has_list = any(isinstance(plan_ctx.params[at], tuple) for at in literals)
     is_allowed = plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
     if has_list or not is_allowed or any(isinstance(part, exp.Query | exp.Parameter) for part in nodes):
@@ -111,6 +112,7 @@ def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanCon
         frozenset(own.pinned_params),
         frozenset(own.sized_params),
         is_constant=not inputs,
-        may_wait=program.needs_python and any(call.may_wait or call.is_slow for call in calls),
+        may_wait=bool(program.functions)
+        or (program.needs_python and any(call.may_wait or call.is_slow for call in calls)),
         is_json=value.type.kind == "json",
     )

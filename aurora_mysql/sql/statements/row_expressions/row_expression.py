@@ -20,7 +20,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_literals import to_column_literal
 from aurora_mysql.sql.bind.operations.literals import try_literal_bytes
-from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
+from aurora_mysql.sql.bound_tree.tree import FunctionSite, RestartInDuckDB
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
@@ -91,6 +91,10 @@ class RowExpression:
         return self.sets_insert_id or not (self.is_literal or has_program)
 
     @property
+    def functions(self) -> Sequence[FunctionSite]:
+        return () if self._compiled is None else self._compiled.program.functions
+
+    @property
     def sized(self) -> frozenset[int]:
         """The literals for whose other numbers of digits the expression must be compiled again."""
         return frozenset() if self._compiled is None else self._compiled.sized
@@ -126,7 +130,7 @@ class RowExpression:
     @property
     def is_row_independent(self) -> bool:
         """True if the value depends on neither this row nor the statement's other rows."""
-        return not (
+        return not self.functions and not (
             self.sets_insert_id or self.reads or self._reads_insert_id or self.assigns or self.node.find(exp.Query)
         )
 

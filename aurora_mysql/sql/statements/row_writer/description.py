@@ -62,7 +62,7 @@ class TableDescription:
             "identity": self._describe_identity(table),
             "columns": [
                 {
-                    "storage": _describe_storage(column.type, ctx.settings),
+                    "storage": describe_storage(column.type, ctx.settings),
                     "is_nullable": column.nullable,
                     "is_indexed": column.name.lower() in indexed,
                     "default": writer.describe_default(column, is_exact, self._programs),
@@ -227,7 +227,7 @@ async def find_by_element(tx: Transaction, table: Table, position: int, values: 
     return (await run_query(tx, sql, values[:1], tables=[table], latest=True)).rows
 
 
-def _describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
+def describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
     """Return the `Storage` with which the core converts the usual values of a column."""
     name, scale = declared.name, declared.scale or 0
     length = TEXT_BYTES.get(name, 1 if declared.length is None else declared.length)

@@ -10,7 +10,7 @@ from functools import cached_property
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
 from aurora_mysql.redo.record import Row
-from aurora_mysql.sql.bound_tree.tree import Run
+from aurora_mysql.sql.bound_tree.tree import FunctionSite, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.result import Value
@@ -86,6 +86,10 @@ class WritePlan:
 
     def list_expressions(self) -> Iterator[RowExpression]:
         return (one.source for one in self.calls if isinstance(one.source, RowExpression))
+
+    @cached_property
+    def functions(self) -> list[FunctionSite]:
+        return [site for expression in self.list_expressions() for site in expression.functions]
 
     def get_native(self, description: TableDescription, ctx: SessionContext) -> _native.WritePlan:
         """Return the plan for any literals. Python computes the values whose programs depend on the literals."""

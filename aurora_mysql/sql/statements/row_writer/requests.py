@@ -28,6 +28,7 @@ from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.links import StatementLinks
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
@@ -91,6 +92,10 @@ class RowWriter:
         self._running: tuple[Operation, Inputs] = "insert", ()
         self._batches: BatchedLookups | None = None
         self._wants_children = False
+        has_programs = plan.functions or self.writer.triggers
+        self._links = (
+            StatementLinks(self.writer.services, plan.functions, self.writer.triggers) if has_programs else None
+        )
         self._key_searches: dict[int, RowSearch] = {}
         #: The remaining batches of a row's children, by the depth of the cascade.
         self._children: dict[int, AsyncIterator[Rows]] = {}
@@ -169,6 +174,8 @@ class RowWriter:
                 raise
             self.ctx.warn("Warning", error.errno, error.message)
             return native.skip_row()
+        if self._links is not None and name in ("fire", "store"):
+            self._links.refresh(native, self.ctx)
         return native.answer(answer)
 
     # -- tables and waits ---------------------------------------------------------------------------------------------

@@ -230,7 +230,7 @@ pub struct Execution<'a, 'r> {
 
 /// Returns the microseconds since 1970, unless `SET timestamp` has fixed the session's time.
 pub fn read_clock(flags: SessionFlags) -> Option<i64> {
-    UNIX_EPOCH.elapsed().ok().filter(|_| flags.uses_real_time)?.as_micros().try_into().ok()
+    flags.clock_us.or_else(|| UNIX_EPOCH.elapsed().ok().filter(|_| flags.uses_real_time)?.as_micros().try_into().ok())
 }
 
 impl<'a> Execution<'a, '_> {
@@ -325,6 +325,15 @@ impl<'a> Execution<'a, '_> {
                 }
                 Request(to, call, registers) => {
                     return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
+                }
+                Invoke(to, name, call, registers) => {
+                    let arguments = state.collect(registers);
+                    match self.context.map(|it| (it.call_function(name, arguments, arena, &mut state.work), it.caller))
+                    {
+                        Some((Ok(result), _)) => state.registers[*to] = result,
+                        Some((Err(reason), Some(_))) => return Err(reason),
+                        _ => return Ok(Some(request(call, arguments, Destination::Register(*to)))),
+                    }
                 }
 
                 Jump(label) if state.work > state.next_pause => {

@@ -58,6 +58,8 @@ pub enum Instruction {
     Now(Register, u32, CallId),
     Random(Register),
     Request(Register, CallId, Vec<Register>),
+    /// Calls the stored function that the statement has linked under this name. If that declines, it is requested.
+    Invoke(Register, Box<str>, CallId, Vec<Register>),
 
     Jump(Label),
     JumpIf(Test, Register, Label),

@@ -15,6 +15,7 @@ use super::page_waits::MissedPages;
 use super::plan::Program;
 use super::quarantine::make_panic_error;
 use super::result::PacketEncoder;
+use super::routine::{Links, Options};
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
@@ -28,6 +29,7 @@ use crate::exec::{MAX_WORK, StoredRow};
 use crate::ids::Lsn;
 use crate::panics::contain;
 use crate::result::EncodeError;
+use crate::routine::links::AssistedLinks;
 use crate::store::page_waits::without_waiting;
 use crate::transaction::context::Context;
 use crate::value::{Value, Values, encode_values};
@@ -65,6 +67,7 @@ unsafe impl Send for MovableState {}
 pub struct Execution {
     state: Mutex<MovableState>,
     flags: SessionFlags,
+    links: Mutex<Option<Arc<AssistedLinks>>>,
     awaited: Option<Destination>,
     packets: Option<PacketBatch>,
     memory: Reservation,
@@ -134,7 +137,8 @@ impl Execution {
     fn run_until_pause(&mut self, transaction: Option<&Transaction>, max_work: usize) -> Attempt<Stop> {
         let flags = self.flags;
         self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| {
-            let context = transaction.map(|it| Context::assisted(&it.core.shared, &it.handle, flags));
+            let mut context = transaction.map(|it| Context::assisted(&it.core.shared, &it.handle, flags));
+            context.iter_mut().for_each(|context| context.assisted_links = Some(&self.links));
             if let Some(context) = context.as_ref().filter(|_| state.program.code.is_locking && state.work > 0) {
                 // The store forgets old snapshots during a long pause.
                 let lsn = context.get_visible_lsn();
@@ -216,6 +220,7 @@ impl Execution {
         Ok(Self {
             state: Mutex::new(MovableState(state)),
             flags: SessionFlags { uses_real_time, max_string_bytes, skips_locks, ..Default::default() },
+            links: Mutex::default(),
             awaited: None,
             packets: None,
             memory: Reservation::default(),
@@ -259,6 +264,10 @@ impl Execution {
 
     fn encode_with(&mut self, encoder: Py<PacketEncoder>, is_binary: bool, is_streamed: bool) {
         self.packets = Some(PacketBatch::new(encoder, is_binary, is_streamed));
+    }
+
+    fn link(&self, links: &Links, options: Options) {
+        *self.links.lock().unwrap() = Some(links.assist(options));
     }
 
     fn start_budget(&mut self) {

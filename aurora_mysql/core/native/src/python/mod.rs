@@ -6,6 +6,7 @@ mod convert;
 mod core;
 mod counters;
 mod execution;
+mod frame;
 mod full_text;
 mod journal;
 mod literals;
@@ -18,6 +19,7 @@ mod postgresql;
 mod quarantine;
 mod redo;
 mod result;
+mod routine;
 mod routing;
 mod row_spool;
 mod rows;
@@ -71,6 +73,7 @@ mod _native {
         core::Core,
         counters::Counters,
         execution::Execution,
+        frame::Frame,
         full_text::{TextQuery, Tokenizer},
         journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
         literals::split_literals,
@@ -81,6 +84,7 @@ mod _native {
         quarantine::{StatementIdentity, watch_quarantine},
         redo::{NetChange, decode_changes, encode_change},
         result::PacketEncoder,
+        routine::{ControlFlow, Links, Routine},
         routing::{
             Relay, SharedState, StateCopy, ends_lost_transaction, ends_transaction, is_kill, is_query, is_worth_reader,
             may_commit,

@@ -8,6 +8,7 @@ use pyo3::types::{PyBytes, PyTuple};
 
 use super::collation::Collation;
 use super::convert::{encode_row, to_tuple};
+use super::routine::Links;
 use super::writer::WritePlan;
 use crate::exec::functions::Zone;
 use crate::exec::machine;
@@ -65,9 +66,14 @@ pub struct Plan(pub Arc<Command>);
 #[pymethods]
 impl Plan {
     #[new]
-    fn new(program: Option<&Program>, writes: Vec<Bound<WritePlan>>, json: &str) -> PyResult<Self> {
+    fn new(program: Option<&Program>, writes: Vec<Bound<WritePlan>>, json: &str, links: &Links) -> PyResult<Self> {
         let description = serde_json::from_str(json).map_err(to_value_error)?;
         let writes = writes.iter().map(|plan| plan.get().0.clone()).collect();
-        Ok(Self(Arc::new(Command { program: program.map(|program| program.0.clone()), writes, description })))
+        Ok(Self(Arc::new(Command {
+            program: program.map(|program| program.0.clone()),
+            writes,
+            description,
+            links: links.0.clone(),
+        })))
     }
 }

@@ -14,9 +14,11 @@ use super::page_waits::MissedPages;
 use super::paused_operation::PausedOperation;
 use super::plan::{Program, to_value_error};
 use super::quarantine::make_panic_error;
+use super::routine::{self, Links};
 use super::rows::Rows;
 use super::transaction::{Transaction, make_spill_error};
 use crate::context::{Declined, SessionFlags, Written};
+use crate::routine::links::AssistedLinks;
 use crate::rows::RowSet;
 use crate::session::Core;
 use crate::store::page_waits::without_waiting;
@@ -119,6 +121,7 @@ struct Statement {
     plan: Arc<Plan>,
     flags: SessionFlags,
     literals: EncodedInput,
+    links: Mutex<Option<Arc<AssistedLinks>>>,
 }
 
 impl Statement {
@@ -130,7 +133,8 @@ impl Statement {
         exchange: &Exchange,
         progress: &mut Progress,
     ) -> Outcome<Vec<Vec<u8>>> {
-        let context = Context::assisted(&self.core.shared, &self.handle, self.flags);
+        let mut context = Context::assisted(&self.core.shared, &self.handle, self.flags);
+        context.assisted_links = Some(&self.links);
         let (mut rows, mut arena, mut number, mut work) = (Vec::new(), Bump::new(), 0, 0);
         let measure = |arena: &Bump| arena.allocated_bytes() - arena.chunk_capacity();
         loop {
@@ -228,6 +232,7 @@ impl RowWriter {
             plan: plan.0.clone(),
             flags: SessionFlags { counts_found_rows, checks_foreign_keys, max_string_bytes, ..Default::default() },
             literals: EncodedInput::new(literals, &default)?,
+            links: Mutex::default(),
         });
         let mut progress = Progress::new(Some(start_time_us));
         progress.ids.step = id_step;
@@ -276,6 +281,10 @@ impl RowWriter {
 
     fn skip_row<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         self.poll(py, Some(Answer::Skip))
+    }
+
+    fn link(&self, links: &Links, options: routine::Options) {
+        *self.statement.links.lock().unwrap() = Some(links.assist(options));
     }
 
     fn get_counts(&self) -> (u64, u64, u64, u64, u64, u64, u64, i128) {

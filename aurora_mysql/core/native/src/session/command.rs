@@ -14,6 +14,8 @@ use crate::exec::cost::Consumer;
 use crate::exec::machine::{Execution, Program, State};
 use crate::exec::output::Output;
 use crate::panics::contain;
+use crate::routine::links::Links;
+use crate::routine::{call_procedure, list_arguments};
 use crate::transaction::context::Context;
 use crate::value::{Kind, Value};
 use crate::write::description::Plan;
@@ -26,7 +28,8 @@ const MAX_IDLE_ARENA_BYTES: usize = 4 << 20;
 const MAX_PASSES: usize = 4;
 
 thread_local! {
-    static ARENA: RefCell<Bump> = RefCell::default();
+    /// A stored program takes one for each level of its calls.
+    static ARENAS: RefCell<Vec<Bump>> = RefCell::default();
 }
 
 /// `sql/executor/commands.py` writes the JSON.
@@ -51,12 +54,21 @@ enum Action {
     },
     Update,
     Delete,
+    /// A stored program takes the rows.
+    Fetch,
+    /// Each argument is a literal and whether it is negated, or NULL.
+    Call {
+        arguments: Vec<Option<(usize, bool)>>,
+        is_binary: bool,
+        merges_commits: bool,
+    },
 }
 
 pub struct Command {
     pub program: Option<Arc<Program>>,
     pub writes: Vec<Arc<Plan>>,
     pub description: Description,
+    pub links: Arc<Links>,
 }
 
 /// Runs an operation of a writer that has nobody to ask, and so never pauses.
@@ -72,16 +84,15 @@ pub fn to_input(values: Row) -> Input {
     Input { values, ..Input::default() }
 }
 
-/// Lends the thread's arena to one statement.
+/// Lends one of the thread's arenas to a statement.
 pub fn with_arena<T>(run: impl FnOnce(&Bump) -> T) -> T {
-    ARENA.with_borrow_mut(|arena| {
-        let result = run(arena);
-        if arena.allocated_bytes() > MAX_IDLE_ARENA_BYTES {
-            *arena = Bump::new();
-        }
+    let mut arena = ARENAS.with_borrow_mut(Vec::pop).unwrap_or_default();
+    let result = run(&arena);
+    if arena.allocated_bytes() <= MAX_IDLE_ARENA_BYTES {
         arena.reset();
-        result
-    })
+        ARENAS.with_borrow_mut(|idle| idle.push(arena));
+    }
+    result
 }
 
 /// Runs a program. `exec/locking.rs` explains why a locking one may need several passes.
@@ -109,6 +120,7 @@ pub fn find_rows<'a>(
             state.review()?;
         }
         program.record_success();
+        context.charge(state.work);
         let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
         let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
         if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {
@@ -129,7 +141,16 @@ impl Command {
     ) -> Attempt<Outcome> {
         require(self.accepts(literals), Declined::Value)?;
         let start = response.len();
-        let outcome = with_arena(|arena| self.run(context, arena, literals, response, sequence));
+        let run = |context: &Context| with_arena(|arena| self.run(context, arena, literals, response, sequence));
+        let outcome = if let Action::Call { arguments, is_binary, merges_commits } = &self.description.action {
+            with_arena(|arena| {
+                let arguments = list_arguments(arguments, literals, arena)?;
+                call_procedure(context, &self.links, arguments, *is_binary, *merges_commits, arena)
+                    .map(Outcome::Written)
+            })
+        } else {
+            self.links.provide(context, !self.writes.is_empty(), run)
+        };
         outcome.inspect_err(|_| response.truncate(start))
     }
 
@@ -154,7 +175,7 @@ impl Command {
             })
     }
 
-    fn run<'a>(
+    pub fn run<'a>(
         &'a self,
         context: &'a Context<'a>,
         arena: &'a Bump,

@@ -46,7 +46,9 @@ impl Runner {
         self.effects.warned = (statement.warning_count > 0).then(|| statement.tag.clone());
         self.effects.row_count = written.affected_rows as i64;
         self.effects.last_insert_id = written.last_insert_id.or(self.effects.last_insert_id);
-        self.measure(0, written.affected_rows)
+        let results = written.results.as_ref();
+        self.effects.found_rows = results.and_then(|it| it.found_rows).or(self.effects.found_rows);
+        self.measure(results.map_or(0, |it| it.rows_sent), written.affected_rows)
     }
 
     pub fn measure(&self, rows_sent: u64, rows_affected: u64) -> Measurement {

@@ -139,7 +139,8 @@ pub fn append_packet(out: &mut Vec<u8>, sequence: u8, append_payload: impl FnOnc
 }
 
 pub fn append_ok(out: &mut Vec<u8>, status: u16, warning_count: u16, written: &Written) {
-    append_packet(out, 1, |out| {
+    let earlier = written.results.as_ref().inspect(|results| out.extend_from_slice(&results.packets));
+    append_packet(out, earlier.map_or(1, |results| results.packet_count.wrapping_add(1)), |out| {
         out.push(0);
         append_integer(out, written.affected_rows);
         append_integer(out, written.insert_id);

@@ -355,15 +355,21 @@ impl Runner {
     ) -> Attempt<Outcome> {
         let Settings { status, mut flags, deprecates_eof, lock_timeout, .. } = self.settings;
         flags.may_call_python = waker == Waker::EventLoop;
-        flags.results =
-            SessionResults { found_rows: self.effects.found_rows, last_insert_id: self.effects.last_insert_id };
+        flags.results = SessionResults {
+            row_count: None,
+            found_rows: self.effects.found_rows,
+            last_insert_id: self.effects.last_insert_id,
+        };
         // As in MySQL, a statement without tables leaves no transaction open.
-        self.has_used_tables = plan.uses_tables();
+        let has_programs = !plan.links.programs.is_empty();
+        require(!(has_programs && self.next.is_set()), Declined::SessionState)?;
+        self.has_used_tables = plan.uses_tables() || has_programs;
         let is_autocommit = status & STATUS_AUTOCOMMIT != 0 || !self.has_used_tables;
         let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, is_autocommit, false));
         let (page_waker, handle) = (self.allow_page_wait(waker), &*self.transaction.insert(handle));
-        let context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
+        let mut context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
         let status = status | describe_status(context.options);
+        (context.flags.status, context.flags.deprecates_eof) = (status, deprecates_eof);
         let sequence = statement.append_header(out, status, deprecates_eof);
         let execute = || plan.execute(&context, values, out, sequence);
         let (result, wait) = run_or_wait(core, &context, statement, page_waker, execute);

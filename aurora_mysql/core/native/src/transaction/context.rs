@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::dirty_reads::copy_uncommitted;
 use super::key_changes::Fate;
@@ -19,6 +19,7 @@ use crate::locks::gaps::{Insertion, KeyRange};
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::locks::{LockManager, Owner, Waiter, Waker};
+use crate::routine::links::{AssistedLinks, Caller};
 
 /// What is needed to undo or to repeat the statement that the core runs by itself.
 #[derive(Default)]
@@ -29,6 +30,8 @@ pub struct StatementLog {
     generated_ids: Vec<(TableId, Range<u64>)>,
     /// The ids of an attempt that had to wait for a lock. The next attempt gets the same ones.
     kept_ids: VecDeque<(TableId, Range<u64>)>,
+    /// A stored program has opened the read view, perhaps after it took a lock that the view must not precede.
+    has_opened_view: bool,
 }
 
 impl Transaction {
@@ -53,6 +56,10 @@ impl Transaction {
         let log = std::mem::take(&mut self.statement);
         for (table, values) in log.kept_ids.into_iter().rev() {
             shared.counters.update(table, |counter| counter.release(values));
+        }
+        if log.has_opened_view {
+            self.view_lsn = None;
+            shared.change(|state| state.end_view(self.owner.id));
         }
         log.earlier_locks.inspect(|&mark| release_row_locks(shared, self.owner, mark));
     }
@@ -89,6 +96,11 @@ pub struct Context<'a> {
     waker: Option<Waker>,
     /// Python runs the statement: it checks that the session may use each table, and undoes the statement if it fails.
     is_assisted: bool,
+    /// The transaction may last long, so even its plain reads with autocommit keep their tables from changing.
+    keeps_tables: bool,
+    /// A statement has one of these if it can invoke stored programs.
+    pub caller: Option<Caller<'a>>,
+    pub assisted_links: Option<&'a Mutex<Option<Arc<AssistedLinks>>>>,
     read_lsn: Cell<Option<Lsn>>,
     /// The intention locks that the statement has taken, and whether the lock on the table covers its rows.
     intentions: RefCell<Vec<(TableId, Mode, bool)>>,
@@ -114,6 +126,9 @@ impl<'a> Context<'a> {
             flags,
             waker,
             is_assisted,
+            keeps_tables: false,
+            caller: None,
+            assisted_links: None,
             read_lsn,
             intentions,
             is_queued,
@@ -125,6 +140,47 @@ impl<'a> Context<'a> {
 
     pub fn assisted(shared: &'a Shared, handle: &'a Handle, flags: SessionFlags) -> Self {
         Self { is_assisted: true, ..Self::new(shared, handle, flags, Some(Waker::EventLoop)) }
+    }
+
+    /// Returns the context for a stored program that the event loop runs. Its steps never wait, and end with `settle`.
+    pub fn for_program(&self, flags: SessionFlags) -> Self {
+        let read_lsn = Cell::new(self.transaction().view_lsn);
+        Self { keeps_tables: true, read_lsn, ..Self::new(self.shared, self.handle, flags, None) }
+    }
+
+    /// Completes a step that has succeeded, and undoes one that has declined.
+    pub fn settle<T>(&self, outcome: Attempt<T>) -> Attempt<T> {
+        let mut transaction = self.transaction();
+        if outcome.is_ok() {
+            transaction.complete_statement()
+        } else {
+            transaction.undo_statement(self.shared)
+        }
+        outcome
+    }
+
+    /// Runs a statement that is undone together with this one.
+    pub fn nest<T>(&self, flags: SessionFlags, caller: Caller, may_wait: bool, run: impl FnOnce(&Context) -> T) -> T {
+        let inner = Context {
+            keeps_tables: self.keeps_tables,
+            caller: Some(caller),
+            read_lsn: self.read_lsn.clone(),
+            ..Context::new(self.shared, self.handle, flags, self.waker.filter(|_| may_wait))
+        };
+        let result = run(&inner);
+        self.read_lsn.set(inner.read_lsn.get());
+        self.is_queued.set(self.is_queued.get() || inner.is_queued.get());
+        self.has_new_locks.set(self.has_new_locks.get() || inner.has_new_locks.get());
+        result
+    }
+
+    /// Lets the next statement of a procedure see newer commits.
+    pub fn forget_read_lsn(&self) {
+        self.read_lsn.set(None);
+    }
+
+    pub fn is_writer(&self) -> bool {
+        self.shared.latch().is_writer
     }
 
     pub fn transaction(&self) -> MutexGuard<'a, Transaction> {
@@ -151,7 +207,7 @@ impl<'a> Context<'a> {
     /// Opens a table for a plain read. All plain reads of a statement see the same LSN.
     pub fn read(&self, table: TableId) -> Attempt<TableSnapshot> {
         let (mut transaction, mut state) = (self.transaction(), self.shared.latch());
-        let mut snapshot = if self.options.is_autocommit {
+        let mut snapshot = if self.options.is_autocommit && !self.keeps_tables && !self.flags.has_old_catalog {
             let is_free = !state.is_writer || state.locks.is_free(&Name::of_table(Kind::Metadata, table), Mode::Shared);
             require(is_free, Declined::LockWait)?;
             state.open(table)?
@@ -160,6 +216,7 @@ impl<'a> Context<'a> {
         };
         if !self.options.is_autocommit && self.options.isolation.locks_gaps() {
             require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
+            transaction.statement.has_opened_view |= self.caller.is_some() && transaction.view_lsn.is_none();
             snapshot.lsn = transaction.open_view(&mut state);
         }
         snapshot.lsn = self.read_lsn.get().unwrap_or(snapshot.lsn);
@@ -370,7 +427,8 @@ impl<'a> Context<'a> {
     pub fn record_id(&self, table: TableId, value: u64) -> bool {
         let mut transaction = self.transaction();
         // Ids that were generated before this value could not be given back if the statement declined later.
-        if !transaction.statement.generated_ids.is_empty() || self.shared.counters.reserve(table, 0, true).is_none() {
+        let has_generated = transaction.statement.generated_ids.iter().any(|(other, _)| *other == table);
+        if has_generated || self.shared.counters.reserve(table, 0, true).is_none() {
             return false;
         }
         transaction.uses_counters = true;

@@ -33,10 +33,10 @@ impl<'a> Writer<'a> {
         Ok(self.find_own(key)?.unwrap_or(Some(row)))
     }
 
-    /// Reads a locked row again. A trigger or a stored function, which only Python runs, may have changed its parent.
+    /// Reads a locked row again. A trigger or a stored function may have changed its parent.
     async fn refresh(&mut self, row: Row<'a>) -> Outcome<Option<Row<'a>>> {
         let table = self.table;
-        if self.exchange.is_none() || table.parents.is_empty() {
+        if (self.exchange.is_none() && self.context.caller.is_none()) || table.parents.is_empty() {
             return Ok(Some(row));
         }
         let key = encode_identity(&table.identity, self.identify(table, &table.identity.key, row).await?);

@@ -1,7 +1,7 @@
 //! The row writer. It builds rows, enforces all constraints, cascades changes, and adds the rows to the transaction.
 //!
-//! Its functions are asynchronous, so that they can pause anywhere to ask Python: for a wait, a trigger, the rows of a
-//! table that isn't loaded, an unusual value, or a warning or an error. `sql/statements/row_writer/requests.py` has a method for each
+//! Its functions are asynchronous, so that they can pause anywhere to ask Python: for a wait, a trigger that declines,
+//! the rows of a table that isn't loaded, an unusual value, or a warning or an error. `sql/statements/row_writer/requests.py` has a method for each
 //! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
 
 mod cascade;
@@ -16,7 +16,7 @@ pub mod operation;
 mod postgresql;
 mod prediction;
 pub mod progress;
-mod storage;
+pub mod storage;
 mod values;
 
 use std::cell::Cell;
@@ -29,6 +29,7 @@ use crate::context::Declined;
 use crate::exec::machine::State;
 use crate::exec::{MAX_WORK, Row};
 use crate::ids::TableId;
+use crate::routine::links::Site;
 use crate::transaction::context::Context;
 use crate::transaction::undo_log::WriteMark;
 use crate::value::{Value, encode_values};
@@ -212,6 +213,7 @@ impl<'a> Writer<'a> {
     /// Counts a row's work, and lets other sessions run now and then.
     async fn pace(&mut self) -> Outcome {
         self.state.work += ROW_WORK;
+        self.context.charge(ROW_WORK);
         if self.state.work > MAX_WORK {
             self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
             self.context.forget_table_locks();
@@ -228,6 +230,11 @@ impl<'a> Writer<'a> {
     async fn fire(&mut self, timing: Timing, event: Event, old: Row<'a>, new: Row<'a>) -> Outcome<Row<'a>> {
         if !self.has_trigger(timing, event) {
             return Ok(new);
+        }
+        let site = Site::Trigger(self.table.identity.id, timing, event);
+        match self.context.fire_triggers(&site, (old, new), self.arena, &mut self.state.work) {
+            Err(reason) if self.exchange.is_some() || matches!(reason, Declined::Program) => {}
+            outcome => return Ok(outcome?),
         }
         let kind = [to_value(timing as usize), to_value(event as usize)];
         let rows = self.ask(("fire", Declined::Trigger), self.table, &kind, &[old, new]).await?;

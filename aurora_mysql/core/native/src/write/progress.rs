@@ -92,6 +92,7 @@ impl Progress {
             insert_id: [first_id, function_id].into_iter().find(|&id| id > 0).unwrap_or(explicit_id),
             last_insert_id: Some(first_id).filter(|&id| id > 0),
             info: if has_several_rows { info() } else { String::new() },
+            results: None,
         }
     }
 }

@@ -37,7 +37,7 @@ impl<'a> Writer<'a> {
             *register = *value;
         }
         state.start_time_us = self.progress.start_time_us;
-        let outcome = Execution { state: &mut state, flags: self.context.flags, context: None }.run();
+        let outcome = Execution { state: &mut state, flags: self.context.flags, context: Some(self.context) }.run();
         (self.progress.start_time_us, self.state.work) = (state.start_time_us, self.state.work + state.work);
         match outcome {
             Err(Declined::Panic) => Err(Declined::Panic),

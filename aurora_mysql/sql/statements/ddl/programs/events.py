@@ -15,8 +15,8 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.parse.grammar.statements import check_expression
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result, Value
-from aurora_mysql.sql.routines.interpreter import Interpreter
 from aurora_mysql.sql.routines.program import event_program, remaining_body
+from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note
 from aurora_mysql.sql.statements.ddl.programs.event_schedule import (
     UNITS,
@@ -122,7 +122,7 @@ def _read_expression(cur: TokenCursor, ends: Collection[str]) -> str:
 
 async def _evaluate(run: DdlRun, source: str) -> Value:
     assert run.services.run_inner is not None
-    return await Interpreter(run.services.run_inner, run.ctx, None, {}).evaluate(source)
+    return await Variables(run.services.run_inner, run.ctx).evaluate(source)
 
 
 async def _evaluate_time_us(run: DdlRun, source: str, clause: str) -> int:

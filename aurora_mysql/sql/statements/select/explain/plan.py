@@ -182,7 +182,8 @@ async def _sample(
     """Run the start of a query. Its warnings and errors are not those of EXPLAIN, unless they interrupt that too."""
     warning_count = len(ctx.warnings)
     try:
-        await try_run(select.program, ctx, tx, params, latest=True, observe=trace.observe)
+        if not select.stored_calls:  # EXPLAIN must not run a stored function.
+            await try_run(select.program, ctx, tx, params, latest=True, observe=trace.observe)
     except MySQLError as error:
         if error.errno in _INTERRUPTIONS:
             raise

@@ -55,6 +55,7 @@ pub enum Function {
 pub enum SessionValue {
     FoundRows,
     LastInsertId,
+    RowCount,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -82,6 +83,7 @@ impl Function {
             Self::Json(function) => json::call(function, arguments, environment),
             Self::Spatial(function) => spatial::call(function, arguments, environment),
             Self::Postgresql(function) => postgresql::functions::call(function, arguments, environment),
+            Self::Session(SessionValue::RowCount) => Some(Value::Int(environment.results.row_count?.into())),
             Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
             Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),
         }

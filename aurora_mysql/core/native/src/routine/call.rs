@@ -1,0 +1,92 @@
+//! Runs a client's CALL in a native session.
+//!
+//! The core must be able to undo the whole CALL, so all its statements run in one transaction. With autocommit, the
+//! procedure's own transactions thus commit together. A CALL in the core is short and never waits, so other sessions only
+//! miss states that they could have missed anyway.
+
+use std::cell::Cell;
+
+use bumpalo::Bump;
+
+use super::frame::Frame;
+use super::links::{Links, find_read_locks};
+use super::results::{ResultFormat, ResultWriter};
+use super::run::Session;
+use crate::context::{Attempt, Declined, ResultSets, Written, require};
+use crate::exec::Row;
+use crate::session::protocol::STATUS_IN_TRANSACTION;
+use crate::transaction::context::Context;
+use crate::value::Value;
+
+/// The part of a session's state that only a client's CALL can change.
+pub struct Client {
+    results: ResultWriter,
+    /// The procedure has run START TRANSACTION, and no COMMIT since.
+    pub is_in_transaction: bool,
+    /// False if the binary log must show each transaction by itself.
+    merges_commits: bool,
+    has_written: bool,
+    has_committed: bool,
+}
+
+impl Client {
+    pub fn send(&mut self, context: &Context, format: &ResultFormat, rows: &[Row]) -> Attempt<()> {
+        let status = context.flags.status | if self.is_in_transaction { STATUS_IN_TRANSACTION } else { 0 };
+        self.results.append(format, rows, status)
+    }
+
+    /// Runs COMMIT, or START TRANSACTION if `begins`.
+    pub fn control_transaction(&mut self, context: &Context, begins: bool) -> Attempt<()> {
+        require(context.options.is_autocommit, Declined::TransactionControl)?;
+        (self.is_in_transaction, self.has_committed) = (begins, self.has_written);
+        context.forget_read_lsn();
+        Ok(())
+    }
+
+    pub fn record_write(&mut self, context: &Context) -> Attempt<()> {
+        require(self.merges_commits || !self.has_committed, Declined::TransactionControl)?;
+        self.has_written = true;
+        self.has_committed |= context.options.is_autocommit && !self.is_in_transaction;
+        Ok(())
+    }
+}
+
+pub fn list_arguments<'a>(sources: &[Option<(usize, bool)>], literals: Row<'a>, arena: &'a Bump) -> Attempt<Row<'a>> {
+    let read = |source: &Option<(usize, bool)>| match source.map(|(at, is_negated)| (literals[at], is_negated)) {
+        None => Ok(Value::Null),
+        Some((value, false)) => Ok(value),
+        Some((Value::Int(number), true)) => Ok(Value::Int(-number)),
+        Some((Value::Float(number), true)) => Ok(Value::Float(-number)),
+        Some((Value::Decimal(digits), true)) => Ok(Value::Decimal(arena.alloc_slice_copy(&[b"-", digits].concat()))),
+        _ => Err(Declined::Value),
+    };
+    Ok(arena.alloc_slice_try_fill_iter(sources.iter().map(read))?)
+}
+
+pub fn call_procedure(
+    context: &Context,
+    links: &Links,
+    arguments: Row,
+    is_binary: bool,
+    merges_commits: bool,
+    arena: &Bump,
+) -> Attempt<Written> {
+    let (link, work) = (links.programs.first().ok_or(Declined::NotCompiled)?, Cell::new(0));
+    let results = ResultWriter { sets: ResultSets::default(), is_binary, deprecates_eof: context.flags.deprecates_eof };
+    let mut client =
+        Client { results, is_in_transaction: false, merges_commits, has_written: false, has_committed: false };
+    let mut session = Session::new(context.flags, &work, find_read_locks(context, false), false);
+    (session.client, session.flags.results.row_count) = (Some(&mut client), Some(0));
+    let mut frame = Frame::new(&link.routine.code);
+    link.routine.assign(&mut frame, &link.parameters, arguments, arena)?;
+    session.run_to_end(context, &link.routine, &mut frame)?;
+    require(session.diagnostics.added.is_none(), Declined::Value)?;
+    let values = session.flags.results;
+    require(!client.is_in_transaction, Declined::TransactionControl)?;
+    Ok(Written {
+        affected_rows: values.row_count.unwrap_or(0).max(0) as u64,
+        last_insert_id: values.last_insert_id,
+        results: Some(Box::new(ResultSets { found_rows: values.found_rows, ..client.results.sets })),
+        ..Written::default()
+    })
+}

@@ -1,0 +1,18 @@
+//! Runs stored procedures, functions, triggers and events. `sql/routines/` compiles them.
+//!
+//! A `Frame` holds one invocation and makes all decisions about control flow. Each expression or statement is a `Step` of
+//! row programs, which Python compiles when an invocation first reaches it. A step may decline, like any statement.
+//!
+//! - The event loop drives a frame one instruction at a time. It undoes a step that declines, and runs it as a plain statement.
+//! - A statement of the core runs a frame to its end. If a step declines, so does that statement.
+
+mod call;
+pub mod code;
+pub mod frame;
+pub mod links;
+mod results;
+mod run;
+pub mod step;
+
+pub use call::{call_procedure, list_arguments};
+pub use run::Session;

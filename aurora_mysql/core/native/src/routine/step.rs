@@ -1,0 +1,127 @@
+//! A stored program as one kind of caller runs it, and its compiled steps. `sql/executor/programs/` writes the JSON.
+
+use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock};
+
+use bumpalo::Bump;
+use serde::Deserialize;
+
+use super::code::Code;
+use super::frame::Frame;
+use super::results::ResultFormat;
+use crate::context::{Attempt, Declined, Tag, require};
+use crate::exec::Row;
+use crate::exec::functions::Zone;
+use crate::panics::contain;
+use crate::session::command::Command;
+use crate::value::{DAY_US, Value, Values, is_calendar_day};
+use crate::write::storage::Storage;
+
+/// Says which plain reads take shared locks. A statement has a step for each case.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReadLocks {
+    None,
+    /// The subqueries of SET, IF and RETURN do, because a write has invoked the program.
+    Values,
+    /// SERIALIZABLE
+    All,
+}
+
+impl ReadLocks {
+    pub const CASES: [Self; 3] = [Self::None, Self::Values, Self::All];
+}
+
+#[derive(Deserialize)]
+pub struct Variable {
+    storage: Storage,
+    /// A trigger's variable stands for a column of NEW (true) or OLD, and has its stored value.
+    pub column: Option<(bool, usize)>,
+}
+
+/// A routine belongs to one chain of callers, so routines form a tree, whose depth Python has checked.
+pub struct Routine {
+    pub code: Arc<Code>,
+    pub variables: Vec<Variable>,
+    pub zone: Zone,
+    /// The steps by position and `ReadLocks`. `None` marks one that only Python can run.
+    pub steps: Vec<[OnceLock<Option<Box<Step>>>; 3]>,
+    /// The number of consecutive invocations that have declined after much work, or were skipped for that reason.
+    pub failures: AtomicU32,
+}
+
+/// A variable that gets a value, and whether that value is a JSON document in its stored form.
+pub type Target = (usize, bool);
+
+#[derive(Deserialize)]
+pub enum Action {
+    Test,
+    /// Gives each target the value of an expression.
+    Assign(Vec<Target>),
+    /// Assigns the row of SELECT ... INTO or FETCH.
+    Into(Vec<Target>),
+    /// Opens a cursor with this many columns.
+    Open(usize),
+    Write,
+    Send(ResultFormat),
+    /// Each part gives a value to a parameter. Afterwards, the listed parameters go to variables of the caller.
+    Call(Vec<Target>, Vec<(usize, Target)>),
+    Begin,
+    Commit,
+}
+
+/// A command, each of whose parameters is a variable or a constant.
+pub struct Part {
+    pub command: Arc<Command>,
+    pub variables: Vec<Option<usize>>,
+    /// Has an encoded value for every parameter.
+    pub constants: Vec<u8>,
+    /// The variables in LIMIT, which must not be NULL or negative.
+    pub limits: Vec<usize>,
+}
+
+pub struct Step {
+    pub action: Action,
+    pub parts: Vec<Part>,
+    pub callee: Option<Arc<Routine>>,
+    /// Python's description of a query's columns.
+    pub columns: Tag,
+}
+
+impl Routine {
+    /// Returns a variable as expressions see it, so a TIMESTAMP is in local time.
+    pub fn read<'a>(&self, frame: &Frame, variable: usize, arena: &'a Bump) -> Attempt<Value<'a>> {
+        let Variable { storage, column } = &self.variables[variable];
+        match (frame.get(variable, arena), storage, column) {
+            (Value::DateTime(utc_us), Storage::DateTime { is_timestamp: true, .. }, Some(_))
+                if is_calendar_day(utc_us.div_euclid(DAY_US)) =>
+            {
+                Ok(Value::DateTime(utc_us + self.zone.find_offset_us(utc_us).ok_or(Declined::Value)?))
+            }
+            (value, ..) => Ok(value),
+        }
+    }
+
+    pub fn list_parameters<'a>(&self, frame: &Frame, part: &'a Part, arena: &'a Bump) -> Attempt<Row<'a>> {
+        let is_count = |&at: &usize| matches!(frame.get(at, arena), Value::Int(count) if (0..1 << 63).contains(&count));
+        require(part.limits.iter().all(is_count), Declined::Value)?;
+        let values = Values(&part.constants).collect_in(arena, part.variables.len());
+        for (value, variable) in values.iter_mut().zip(&part.variables) {
+            *value = variable.map_or(Ok(*value), |at| self.read(frame, at, arena))?;
+        }
+        Ok(values)
+    }
+
+    /// Converts values to the types of their variables, and assigns all of them or none.
+    pub fn assign<'a>(&self, frame: &mut Frame, targets: &[Target], values: Row<'a>, arena: &'a Bump) -> Attempt<()> {
+        require(targets.len() == values.len(), Declined::Value)?;
+        let (values, utc) = (arena.alloc_slice_copy(values), Zone::Fixed { offset_s: 0 });
+        for (value, &(at, is_json)) in values.iter_mut().zip(targets).filter(|(value, _)| !value.is_null()) {
+            let Variable { storage, column } = &self.variables[at];
+            // Unlike a column, a TIMESTAMP variable holds local time.
+            let zone = if column.is_some() { &self.zone } else { &utc };
+            *value = contain(|| storage.convert(*value, is_json, zone, arena))?.ok_or(Declined::Value)?;
+        }
+        values.iter().zip(targets).for_each(|(&value, &(at, _))| frame.set(at, value));
+        Ok(())
+    }
+}

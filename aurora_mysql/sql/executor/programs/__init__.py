@@ -1,0 +1,1 @@
+"""Compiles the expressions and statements of stored programs for the core."""

@@ -1,0 +1,149 @@
+"""Keeps the compiled stored programs of an instance."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Callable, Hashable, Sequence
+from dataclasses import dataclass
+from weakref import WeakValueDictionary
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import ProgramOptions
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.fallback_reasons import NotNativeError
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor.autocommit import run_plan
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
+from aurora_mysql.sql.executor.native_statements import ResultFormat
+from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.executor.programs.steps import StepCompiler
+from aurora_mysql.sql.lower.rows.assembler import describe_zone
+from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
+from aurora_mysql.sql.result import Ok, ResultColumn, Value
+from aurora_mysql.sql.routines.compiled import CompiledProgram, read_shared_clock_us
+from aurora_mysql.sql.routines.program import Program
+from aurora_mysql.sql.routines.trigger_rows import TriggerRows
+from aurora_mysql.sql.routines.variables import Variables
+from aurora_mysql.sql.statements.row_writer.description import describe_storage
+from aurora_mysql.sql.statements.row_writer.foreign_keys import checks_parents
+from aurora_mysql.sql.statements.transactions.statements import reads_lock
+
+log = logging.getLogger(__name__)
+
+_INSTRUCTION_BYTES = 150
+
+
+@dataclass
+class _StepPlan:
+    """The `Plan` through which a compiled step gets a transaction."""
+
+    step: Callable[[Transaction], bool]
+    writes: bool
+    has_run: bool = False
+    columns: list[ResultColumn] | None = None
+    is_ddl: bool = False
+    needs_transaction: bool = True
+    cacheable: bool = False
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Ok:
+        assert tx is not None
+        self.has_run = self.step(tx)
+        return Ok()
+
+
+class ProgramCache:
+    """Implements `ProgramCompiler`. It belongs to the event loop, and is a part of the plan caches' budget.
+
+    The key has the account, the callers and their tables, so privileges, recursion and error 1442 are checked
+    once for each step. Any change of the catalog or of a global variable drops all entries.
+    """
+
+    def __init__(self, services: InstanceServices, planning: Planning) -> None:
+        self._services, self._planning = services, planning
+        planning.memory.register(self)
+        #: A program stays while a compiled statement invokes it, so that new steps reach that statement.
+        self._programs: WeakValueDictionary[Hashable, CompiledProgram] = WeakValueDictionary()
+        self._recent: set[CompiledProgram] = set()
+        self._catalog, self._version, self._is_audited = services.engine.catalog, -1, False
+        self._formats: dict[Hashable, ResultFormat] = {}
+
+    def rotate(self) -> None:
+        self._recent = set()
+
+    def evict(self, words: Sequence[str]) -> None:
+        """Do nothing, because :meth:`find` notices a new catalog."""
+
+    def add_result_format(self, ctx: SessionContext, results: ResultFormat) -> None:
+        """Learn how the session layer encodes columns for sessions with these character sets."""
+        self._formats[_list_charsets(ctx)] = results
+
+    def find(self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None) -> CompiledProgram:
+        engine, variables = self._services.engine, self._services.variables
+        if engine.catalog is not self._catalog or variables.version != self._version:
+            self._catalog, self._version = engine.catalog, variables.version
+            self._programs, self._recent = WeakValueDictionary(), set()
+            self._is_audited = bool(variables.global_value("server_audit_logging"))
+        uses_tables, charsets = self._may_use_tables(ctx), _list_charsets(ctx)
+        key = (
+            program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, tuple(ctx.programs),
+            frozenset(ctx.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
+            engine.irregular_values.version, charsets in self._formats and charsets,
+        )  # fmt: skip
+        if (compiled := self._programs.get(key)) is None:
+            self._planning.memory.add(2 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions))
+            compiled = self._programs[key] = CompiledProgram(program, _build_routine(ctx, program, rows), uses_tables)
+        self._recent.add(compiled)
+        return compiled
+
+    def _may_use_tables(self, ctx: SessionContext) -> bool:
+        """Return False if Python must see each statement: to record it, or to apply rules that the core lacks."""
+        is_recorded = self._is_audited or (ctx.programs[0][0] == "EVENT" and ctx.running is None)
+        has_next = ctx.next_isolation is not None or ctx.next_read_only is not None
+        is_postgresql = ctx.postponed_keys is not None or ctx.draft is not None
+        return ctx.has_plain_ids and not (is_recorded or has_next or is_postgresql or ctx.table_locks or ctx.xa)
+
+    def describe_session(self, ctx: SessionContext) -> ProgramOptions:
+        read_locks = 2 if reads_lock(self._services, ctx) else int(ctx.locks_program_reads)
+        clock_us = read_shared_clock_us(ctx)
+        return ProgramOptions(read_locks, ctx.found_rows_flag, checks_parents(ctx), clock_us, get_max_string_bytes(ctx))
+
+    async def compile_step(self, compiled: CompiledProgram, key: tuple[int, int], variables: Variables) -> None:
+        ctx, step, catalog = variables.ctx, None, self._services.engine.catalog
+        compiler = StepCompiler(self._planning, compiled, variables, self._formats.get(_list_charsets(ctx)))
+        warnings, ctx.warnings = ctx.warnings, []
+        try:
+            step = await compiler.compile(compiled.program.flow.instructions[key[0]].task)
+        except (NotNativeError, MySQLError, RecursionError) as reason:  # The plain statement reports an error.
+            log.debug("an instruction of a stored program runs in Python: %s", type(reason).__name__)
+        except Exception:
+            log.exception("an instruction of a stored program can't be compiled, and keeps running in Python")
+        finally:
+            step, ctx.warnings = None if ctx.warnings else step, warnings
+        if not ctx.kill_query and self._services.engine.catalog is catalog:
+            compiled.native.add_step(*key, step)
+            compiled.steps[key] = compiler.kind if step is not None or compiler.kind == "result" else "python"
+            self._planning.memory.add(ENTRY_BYTES + compiler.size_bytes)
+
+    async def try_run_alone(self, ctx: SessionContext, run: Callable[[Transaction], bool], *, writes: bool) -> bool:
+        await run_plan(self._services, ctx, plan := _StepPlan(run, writes), ())
+        return plan.has_run
+
+
+def _list_charsets(ctx: SessionContext) -> Hashable:
+    return ctx.variables.get("character_set_results"), ctx.settings.collation_connection
+
+
+def _build_routine(ctx: SessionContext, program: Program, rows: TriggerRows | None) -> _native.Routine:
+    flow, settings = program.flow, ctx.settings
+    variables = [{"storage": describe_storage(one.type, settings)} for one in flow.variables]
+    for name in flow.columns:
+        assert rows is not None
+        if (position := rows.find_position(name)) is None:
+            variables.append({"storage": "Other"})
+        else:
+            storage = describe_storage(rows.table.columns[position].type, settings)
+            variables.append({"storage": storage, "column": (name[0] == "new", position)})
+    return _native.Routine(flow.native, json.dumps(variables), describe_zone(settings.tzinfo))

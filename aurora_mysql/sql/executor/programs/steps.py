@@ -1,0 +1,221 @@
+"""Compiles one instruction of a stored program. `core/native/src/routine/step.rs` has the format."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from mysql_mimic.types import ColumnType as WireType
+
+from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.core.types import ProgramStep, StepPart
+from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
+from aurora_mysql.sql.context.plan import Plan, make_runtime_context
+from aurora_mysql.sql.executor.command_output import describe_output
+from aurora_mysql.sql.executor.commands import build_command, find_max_byte, wrap_program
+from aurora_mysql.sql.executor.native_statements import ResultFormat
+from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.lower.rows.program import RowProgram
+from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.routines.call import enter_procedure, is_stored_call, resolve_call
+from aurora_mysql.sql.routines.compiled import CompiledProgram, StepKind, get_runner
+from aurora_mysql.sql.routines.flow import CursorUse, Declare, Task, Test
+from aurora_mysql.sql.routines.local_expressions import Name, referenced_names, try_parse_local
+from aurora_mysql.sql.routines.nodes import Assign, Return, Sql
+from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
+from aurora_mysql.sql.routines.variables import Variables
+from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
+from aurora_mysql.sql.statements.transactions.statements import classify_native
+from aurora_mysql.sql.type_rules.result_coercion import find_converters
+
+_CONTROLS = {"BEGIN": "Begin", "COMMIT": "Commit"}
+_BYTES_PER_TOKEN = 200
+
+
+class _Variable(int):
+    """Marks a variable's place among the parameters of a plan. Its value suits LIMIT."""
+
+    number: int
+
+
+class _Planned(NamedTuple):
+    part: StepPart
+    columns: Sequence[ResultColumn]
+    program: RowProgram | None
+
+
+class StepCompiler:
+    """Compiles in the context of the invocation that has reached the instruction.
+
+    The methods raise NotNativeError if only Python can run it, and MySQLError if it would fail.
+    """
+
+    def __init__(
+        self, planning: Planning, compiled: CompiledProgram, variables: Variables, results: ResultFormat | None
+    ) -> None:
+        self._planning, self._compiled, self._variables, self._results = planning, compiled, variables, results
+        self._ctx, self._services = variables.ctx, variables.runner.services
+        self.kind: StepKind = "other"
+        self.size_bytes = 0
+
+    async def compile(self, task: Task | None) -> ProgramStep:
+        if isinstance(task, Test):
+            return _make_step("Test", (await self._compile_value(self._variables.build_condition(task), None))[0])
+        if isinstance(task, Declare):
+            numbers = [one.number for one in task.variables]
+            return await self._compile_assignment(task.default, numbers, task.variables[0].type)
+        if isinstance(task, Assign):
+            number, kind = self._resolve_target((task.row.lower(), task.name.lower()))
+            return await self._compile_assignment(task.value, [number], kind)
+        if isinstance(task, Return):
+            result = self._compiled.program.result
+            return await self._compile_assignment(task.value, [result.number], result.type)
+        if isinstance(task, CursorUse):
+            return await self._compile_cursor_use(task)
+        if isinstance(task, Sql):
+            return await self._compile_sql(task)
+        raise NotNativeError(PythonReason.STATEMENT_TYPE)
+
+    def _resolve_target(self, name: Name | None) -> tuple[int, ColumnType]:
+        if name is None or (found := self._variables.resolve(name)) is None:
+            raise NotNativeError(PythonReason.SESSION_STATE)  # a user variable
+        if name[0] and self._variables.rows is not None:
+            self._variables.rows.check_assignment(name[1])
+        return found[:2]
+
+    async def _compile_assignment(self, source: str, numbers: Sequence[int], kind: ColumnType) -> ProgramStep:
+        part, is_json = await self._compile_value(source, kind)
+        return _make_step({"Assign": [(number, is_json) for number in numbers]}, part)
+
+    async def _compile_value(self, source: str, target: ColumnType | None) -> tuple[StepPart, bool]:
+        """Compile an expression as `Variables.evaluate` reads it. Also return whether its value is a document."""
+        variables, ansi_quotes = self._variables, self._ctx.settings.ansi_quotes
+        operands = [variables.resolve(name) for name in referenced_names(source, ansi_quotes)]
+        if parsed := try_parse_local(source, ansi_quotes, [one[1] if one else None for one in operands], target):
+            local = try_compile_expression(*parsed, make_runtime_context(self._services, self._ctx))
+            if local is not None and not local.may_wait:
+                require(not local.program.needs_python, PythonReason.FUNCTION)
+                self.size_bytes += local.program.size_bytes
+                numbers = [one[0] if (one := operands[at]) else None for at in local.positions]
+                return StepPart(wrap_program(local.program), numbers, (None,) * len(numbers)), local.is_json
+        planned = await self._plan(variables.build_query(source, target))
+        return planned.part, target is not None and _list_documents(planned.columns, [target])[0]
+
+    async def _compile_cursor_use(self, use: CursorUse) -> ProgramStep:
+        if use.step.action == "OPEN":
+            part, columns, _ = await self._plan(use.query)
+            return _make_step({"Open": len(columns)}, part)._replace(columns=columns)
+        assert self._variables.frame is not None
+        return _make_step(
+            self._describe_into(use.step.into, self._variables.frame.get_cursor_columns(use.number) or ())
+        )
+
+    def _describe_into(self, names: Sequence[str], columns: Sequence[ResultColumn]) -> object:
+        targets = [self._resolve_target(("", name)) for name in names]
+        documents = _list_documents(columns, [kind for _, kind in targets])
+        return {"Into": [(number, is_json) for (number, _), is_json in zip(targets, documents, strict=True)]}
+
+    async def _compile_sql(self, task: Sql) -> ProgramStep:
+        statement = task.statement
+        if is_stored_call(statement, self._ctx.database):
+            return await self._compile_call(statement)
+        if statement.type not in PARAMETERIZED_STATEMENTS:
+            require(control := _CONTROLS.get(str(classify_native(statement))), PythonReason.STATEMENT_TYPE)
+            return _make_step(control)
+        require(not any(name.startswith("@") for name in task.into), PythonReason.SESSION_STATE)
+        part, columns, program = await self._plan(statement)
+        if task.into or not columns:
+            return _make_step(self._describe_into(task.into, columns) if task.into else "Write", part)
+        self.kind = "result"
+        if self._results is None or program is None:
+            raise NotNativeError(PythonReason.SESSION_STATE)
+        encoding = {
+            "outputs": [
+                describe_output(columns, program.text_results, is_binary=one)["Select"] for one in (False, True)
+            ],
+            "header": list(self._results.encode_header(columns)[0]),
+            "max_byte": find_max_byte(self._ctx, self._results.charset),
+        }
+        return _make_step({"Send": encoding}, part)
+
+    async def _compile_call(self, statement: Statement) -> ProgramStep:
+        ctx = self._ctx
+        routine, arguments = resolve_call(statement, ctx, self._planning.catalog)
+        # The limit of recursion differs between the sessions that share the step.
+        require(("PROCEDURE", routine.database, routine.name) not in ctx.programs, PythonReason.SESSION_STATE)
+        program, parts, inputs, outputs = routine_program(routine), [], [], []
+        for number, (parameter, argument) in enumerate(zip(program.parameters, arguments, strict=True)):
+            if parameter.mode != "IN":
+                target, kind = self._resolve_target(self._variables.find_target(argument.source))
+                require(parameter.type.name != "json" or kind.name == "json", PythonReason.DATA_TYPE)
+                outputs.append((number, (target, parameter.type.name == "json")))
+            if parameter.mode != "OUT":
+                part, is_json = await self._compile_value(argument.source, parameter.type)
+                parts.append(part)
+                inputs.append((number, is_json))
+        with enter_procedure(routine, ctx, self._planning.catalog):
+            callee = get_runner(self._services).programs.find(ctx, program)
+        self._compiled.callees.append(callee)
+        self.kind = "other"  # Each statement of the procedure needs its own transaction.
+        return _make_step({"Call": (inputs, outputs)}, *parts)._replace(callee=callee.native)
+
+    def _mark(self, name: Name) -> tuple[int, ColumnType, Value] | None:
+        if (found := self._variables.resolve(name)) is None:
+            return None
+        marker = _Variable(1)
+        marker.number = found[0]
+        return found[0], found[1], marker
+
+    async def _plan(self, statement: Statement) -> _Planned:
+        ctx, planning = self._ctx, self._planning
+        words = {token.strip("`").replace("``", "`").lower() for token in statement.tokens}
+        uses_temporary = any(name.lower() in words for _, name in ctx.temporary.tables)
+        require(self._compiled.uses_tables and not uses_temporary and not statement.hints, PythonReason.SESSION_STATE)
+        typed = try_bind_parameters(statement, self._mark, has_rows=self._variables.rows is not None)
+        if typed is None:
+            raise NotNativeError(PythonReason.DATA_TYPE)
+        cached, params = await planning.plan_any(ctx, typed)
+        plan, numbers = cached.plan, [one.number if isinstance(one, _Variable) else None for one in params]
+        marked = [(kind, one.number) for kind, one in typed.literals.values() if isinstance(one, _Variable)]
+        require(plan.cacheable and len(marked) == len(numbers) - numbers.count(None), PythonReason.CLAUSE)
+        planning.check_privileges(ctx, cached)
+        constants = tuple([1 if isinstance(one, _Variable) else one for one in params])
+        command = build_command(plan, ctx, constants, None, 0, is_binary=False)
+        fixed = command.pinned | command.sized | cached.pinned_params | cached.sized_params
+        require(all(numbers[at] is None for at in fixed), PythonReason.LITERAL)
+        if marked and (scanned := _list_scanned(plan)):
+            # Only a literal may allow an index, as the pattern of LIKE does.
+            plain, _ = await planning.plan_any(ctx, self._variables.bind(statement))
+            require(scanned <= _list_scanned(plain.plan), PythonReason.INDEX)
+        self._compiled.callees += [link.program for link in command.links]
+        self.kind = "write" if plan.writes else "read"
+        self.size_bytes += _BYTES_PER_TOKEN * len(typed.tokens)
+        columns = plan.columns or []
+        if cached.headings:
+            columns = name_columns(columns, cached.headings, constants, literal_texts(typed))
+        limits = [number for kind, number in marked if kind == "i"]
+        return _Planned(StepPart(command.native, numbers, constants, limits), columns, _get_program(plan))
+
+
+def _make_step(action: object, *parts: StepPart) -> ProgramStep:
+    return ProgramStep(json.dumps(action), parts)
+
+
+def _get_program(plan: Plan) -> RowProgram | None:
+    return getattr(plan, "program", None)
+
+
+def _list_scanned(plan: Plan) -> set[int]:
+    program = _get_program(plan)
+    return set() if program is None else {use.table.id for use in program.tables if use.is_scanned}
+
+
+def _list_documents(columns: Sequence[ResultColumn], types: Sequence[ColumnType]) -> list[bool]:
+    """Return which columns are JSON. Raises NotNativeError unless their values alone say how variables store them."""
+    require(len(columns) == len(types), PythonReason.ERROR_OR_WARNING)
+    require(not find_converters(columns, [Column("", kind) for kind in types]), PythonReason.DATA_TYPE)
+    return [column.type_code == WireType.JSON for column in columns]

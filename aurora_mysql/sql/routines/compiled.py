@@ -1,0 +1,84 @@
+"""A stored program with its compiled steps, and the interface of the compiler in `sql/executor/programs/`."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple, Protocol, cast
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import ProgramOptions
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.sql.context.services import InstanceServices, RunInner
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.routines.program import Program
+from aurora_mysql.sql.routines.trigger_rows import TriggerRows
+from aurora_mysql.sql.routines.variables import Variables
+
+_EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
+
+#: Only Python runs a "python" step, and a "result" step has rows for the client. A "read" or a "write" may need a
+#: transaction of its own.
+StepKind = Literal["python", "result", "read", "write", "other"]
+
+
+@dataclass(eq=False)
+class CompiledProgram:
+    """A program for one catalog, account, set of settings and chain of callers.
+
+    Attributes:
+        uses_tables: its steps may read and write tables. Otherwise, only its expressions are compiled.
+        steps: the instructions that invocations have reached, by position and `ProgramOptions.read_locks`.
+        callees: keeps the programs that its steps invoke in the cache.
+    """
+
+    program: Program
+    native: _native.Routine
+    uses_tables: bool
+    steps: dict[tuple[int, int], StepKind] = field(default_factory=dict)
+    callees: list[CompiledProgram] = field(default_factory=list)
+
+
+class Link(NamedTuple):
+    """A program of a statement. `site` is JSON, and `documents` says which arguments are JSON values."""
+
+    site: str
+    documents: Sequence[bool]
+    program: CompiledProgram
+
+
+class ProgramCompiler(Protocol):
+    def find(self, ctx: SessionContext, program: Program, rows: TriggerRows | None = None) -> CompiledProgram:
+        """Return the compiled form of the program whose context the session has entered."""
+        ...
+
+    def describe_session(self, ctx: SessionContext) -> ProgramOptions: ...
+
+    async def compile_step(self, compiled: CompiledProgram, key: tuple[int, int], variables: Variables) -> None:
+        """Add the step of the instruction that an invocation has reached."""
+        ...
+
+    async def try_run_alone(self, ctx: SessionContext, run: Callable[[Transaction], bool], *, writes: bool) -> bool:
+        """Call `run` like a client's statement outside a transaction, and return its result."""
+        ...
+
+
+class ProgramRunner(RunInner, Protocol):
+    @property
+    def programs(self) -> ProgramCompiler: ...
+
+
+def get_runner(services: InstanceServices) -> ProgramRunner:
+    return cast(ProgramRunner, services.run_inner)
+
+
+def read_shared_clock_us(ctx: SessionContext) -> int | None:
+    """Return the time that all steps must use, or None if each statement has its own."""
+    is_fixed = ctx.statement_time is not None or ctx.variables.get("timestamp")
+    return (statement_time(ctx) - _EPOCH) // _MICROSECOND if is_fixed else None
+
+
+def build_links(links: Sequence[Link]) -> _native.Links:
+    return _native.Links([(link.site, link.documents, link.program.native) for link in links])

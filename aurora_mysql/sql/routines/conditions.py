@@ -1,0 +1,89 @@
+"""Runs SIGNAL, RESIGNAL and GET DIAGNOSTICS, and keeps the diagnostics area in step with a frame's handlers."""
+
+from __future__ import annotations
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import RaisedCondition
+from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
+from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
+from aurora_mysql.sql.routines.variables import Variables
+
+_UNHANDLED = {"01": (1642, "warning"), "02": (1643, "not found")}
+
+
+def to_condition(warning: Warning_) -> RaisedCondition:
+    return RaisedCondition(warning.level, warning.errno, ERRORS.get(warning.errno, ("HY000",))[0], warning.message)
+
+
+def _read(level: str, errno: int, sqlstate: str, message: str | None) -> RaisedCondition:
+    return RaisedCondition(level, errno, sqlstate, mysql_error(errno).message if message is None else message)
+
+
+def apply_diagnostics(frame: _native.Frame, ctx: SessionContext) -> None:
+    """Make the frame's changes to the diagnostics area. It has a handler's condition until that handler ends."""
+    is_replaced, conditions = frame.take_diagnostics()
+    if is_replaced:
+        ctx.warnings.clear()
+    for level, errno, sqlstate, message in (_read(*fields) for fields in conditions):
+        warning = Warning_("Warning" if sqlstate.startswith(("01", "02")) else level, errno, message)
+        if is_replaced:
+            ctx.warn(warning.level, errno, message)
+        elif ctx.warnings[:1] == [warning]:
+            del ctx.warnings[0]
+
+
+def _get_handled(variables: Variables) -> RaisedCondition | None:
+    fields = None if variables.frame is None else variables.frame.handled
+    return None if fields is None else _read(*fields)
+
+
+async def build_signal(node: Signal, variables: Variables) -> RaisedCondition:
+    """Return the condition of SIGNAL or RESIGNAL. A resignaled warning stays a warning. Raises 1645."""
+    current = _get_handled(variables)
+    if node.resignal and current is None:
+        raise mysql_error(1645)
+    if node.condition is not None:
+        errno, kind = _UNHANDLED.get(node.condition.value[:2], (1644, "exception"))
+        current = RaisedCondition("Error", errno, node.condition.value, f"Unhandled user-defined {kind} condition")
+    assert current is not None
+    for name, source in node.items.items():
+        value = await variables.evaluate(source)
+        if name == "MESSAGE_TEXT":
+            current = current._replace(message=str(value))
+        elif name == "MYSQL_ERRNO":
+            if value is None or not 0 < int(value) < 1 << 16:
+                raise mysql_error(1231, name, "NULL" if value is None else value)
+            current = current._replace(errno=int(value))
+    return current
+
+
+def report_unhandled(condition: RaisedCondition, ctx: SessionContext) -> None:
+    """Raise a signalled error, or record a signalled warning."""
+    level = "Warning" if condition.sqlstate.startswith("01") else condition.level
+    if level == "Error":
+        raise MySQLError(condition.errno, condition.sqlstate, condition.message)
+    ctx.warn(level, condition.errno, condition.message)
+
+
+async def read_diagnostics(node: Diagnostics, variables: Variables) -> None:
+    """Run GET DIAGNOSTICS. Raises 1758."""
+    warnings = variables.ctx.warnings
+    if not node.number:
+        information = {"NUMBER": len(warnings), "ROW_COUNT": variables.ctx.row_count}
+        for target, item in node.items:
+            variables.assign(target, information.get(item))
+        return
+    number = int(await variables.evaluate(node.number) or 0)
+    if not 1 <= number <= len(warnings):
+        raise mysql_error(1758)
+    condition, handled = to_condition(warnings[number - 1]), _get_handled(variables)
+    values = {
+        "MYSQL_ERRNO": condition.errno,
+        "MESSAGE_TEXT": condition.message,
+        "RETURNED_SQLSTATE": (handled if handled and handled.errno == condition.errno else condition).sqlstate,
+        "CLASS_ORIGIN": "ISO 9075",
+        "SUBCLASS_ORIGIN": "ISO 9075",
+    }
+    for target, item in node.items:
+        variables.assign(target, values.get(item, ""))

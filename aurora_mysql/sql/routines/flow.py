@@ -1,0 +1,177 @@
+"""Compiles the control flow of a stored program to a flat list of instructions.
+
+`core/native/src/routine/code.rs` has the format. Names and handlers are resolved here, so a frame has no scopes.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.core import _native
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.routines import nodes
+
+
+class Local(NamedTuple):
+    """A parameter or a local variable, with its number in the frame."""
+
+    number: int
+    name: str
+    type: ColumnType
+
+
+class Declare(NamedTuple):
+    variables: Sequence[Local]
+    default: str
+
+
+class Test(NamedTuple):
+    """The condition of a branch or a loop. A simple CASE compares it with its `operand`."""
+
+    condition: str
+    operand: str | None = None
+
+
+class Fail(NamedTuple):
+    errno: int
+
+
+class CursorUse(NamedTuple):
+    step: nodes.CursorStep
+    number: int
+    query: Statement
+
+
+#: The work of an instruction. An instruction without a task never needs Python.
+Task = Declare | Test | Fail | CursorUse | nodes.Assign | nodes.Return | nodes.Signal | nodes.Diagnostics | nodes.Sql
+
+
+class Instruction(NamedTuple):
+    task: Task | None
+    names: Mapping[str, Local]
+
+
+@dataclass(slots=True)
+class _Label:
+    position: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _Scope:
+    """The declarations that a statement sees. `handlers` is the number of the innermost block that has some."""
+
+    names: Mapping[str, Local]
+    cursors: Mapping[str, tuple[int, Statement, Mapping[str, Local]]] = field(default_factory=dict)
+    #: The targets of ITERATE and LEAVE.
+    labels: Mapping[str, tuple[_Label, _Label]] = field(default_factory=dict)
+    handlers: int | None = None
+
+
+class Flow:
+    """The instructions of a body. A frame has the `variables`, and then the `columns` of NEW and OLD."""
+
+    def __init__(
+        self, body: nodes.Node, parameters: Sequence[nodes.Parameter], columns: Iterable[tuple[str, str]]
+    ) -> None:
+        self.instructions: list[Instruction] = []
+        self.variables: list[Local] = []
+        self._operations, self._scopes, self._cursor_count = list[object](), list[object](), 0
+        scope = _Scope({one.name: self._declare(one.name, one.type) for one in parameters})
+        self._compile([body], scope)
+        self._emit("Halt", scope)
+        self.columns = {name: number for number, name in enumerate(columns, len(self.variables))}
+        code = {
+            "instructions": self._operations,
+            "scopes": self._scopes,
+            "variable_count": len(self.variables) + len(self.columns),
+            "cursor_count": self._cursor_count,
+        }
+        self.native = _native.ControlFlow(json.dumps(code, default=lambda label: label.position))
+        del self._operations, self._scopes
+
+    def _declare(self, name: str, kind: ColumnType) -> Local:
+        self.variables.append(Local(len(self.variables), name, kind))
+        return self.variables[-1]
+
+    def _emit(self, operation: object, scope: _Scope, task: Task | None = None, resume: _Label | None = None) -> None:
+        self.instructions.append(Instruction(task, scope.names))
+        following = resume or len(self.instructions)
+        self._operations.append({"operation": operation, "scope": scope.handlers, "resume": following})
+
+    def _place(self, label: _Label) -> _Label:
+        label.position = len(self.instructions)
+        return label
+
+    def _compile(self, body: Iterable[nodes.Node], scope: _Scope) -> None:
+        for node in body:
+            if isinstance(node, nodes.Block):
+                self._compile_block(node, scope)
+            elif isinstance(node, nodes.Case):
+                self._compile_case(node, scope)
+            elif isinstance(node, nodes.Loop):
+                self._compile_loop(node, scope)
+            elif isinstance(node, nodes.Jump):
+                self._emit({"Jump": scope.labels[node.label][node.leave]}, scope)
+            elif isinstance(node, nodes.CursorStep):
+                number, query, names = scope.cursors[node.name]
+                own = replace(scope, names=names) if node.action == "OPEN" else scope
+                self._emit({node.action.title(): number}, own, CursorUse(node, number, query))
+            else:
+                self._emit("Return" if isinstance(node, nodes.Return) else "Run", scope, node)
+
+    def _compile_block(self, block: nodes.Block, scope: _Scope) -> None:
+        groups = [[self._declare(name, one.type) for name in one.names] for one in block.variables]
+        cursors = dict(enumerate(block.cursors, self._cursor_count))
+        self._cursor_count += len(cursors)
+        if groups or cursors:
+            self._emit({"Reset": [[one.number for group in groups for one in group], list(cursors)]}, scope)
+        for group, declared in zip(groups, block.variables, strict=True):
+            if declared.default != "NULL":
+                self._emit("Run", scope, Declare(group, declared.default))
+            scope = replace(scope, names={**scope.names, **{one.name: one for one in group}})
+        end, own = _Label(), {one.name: (number, one.query, scope.names) for number, one in cursors.items()}
+        scope = replace(scope, cursors={**scope.cursors, **own}, labels={**scope.labels, block.label: (end, end)})
+        self._compile(block.body, self._compile_handlers(block.handlers, scope, end) if block.handlers else scope)
+        self._place(end)
+
+    def _compile_handlers(self, handlers: Sequence[nodes.Handler], scope: _Scope, end: _Label) -> _Scope:
+        """Return the scope in which the handlers apply. They don't catch each other's conditions."""
+        body, described = _Label(), []
+        self._emit({"Jump": body}, scope)
+        for handler in handlers:
+            start = len(self.instructions)
+            self._compile([handler.body], scope)
+            self._emit({"EndHandler": end if handler.exits else None}, scope)
+            patterns = [{one.kind: one.value} if one.value else one.kind for one in handler.conditions]
+            described.append({"patterns": patterns, "body": {"start": start, "end": len(self.instructions)}})
+        self._place(body)
+        self._scopes.append({"parent": scope.handlers, "handlers": described})
+        return replace(scope, handlers=len(self._scopes) - 1)
+
+    def _compile_case(self, case: nodes.Case, scope: _Scope) -> None:
+        end = _Label()
+        for condition, body in case.branches:
+            following = _Label()
+            self._emit({"JumpUnless": following}, scope, Test(condition, case.operand), end)
+            self._compile(body, scope)
+            self._emit({"Jump": end}, scope)
+            self._place(following)
+        if case.otherwise is None:
+            self._emit("Run", scope, Fail(1339))
+        self._compile(case.otherwise or (), scope)
+        self._place(end)
+
+    def _compile_loop(self, loop: nodes.Loop, scope: _Scope) -> None:
+        start, end = self._place(_Label()), _Label()
+        if loop.kind == "WHILE":
+            self._emit({"JumpUnless": end}, scope, Test(loop.condition), end)
+        self._compile(loop.body, replace(scope, labels={**scope.labels, loop.label: (start, end)}))
+        if loop.kind == "REPEAT":
+            self._emit({"JumpUnless": start}, scope, Test(loop.condition))
+        else:
+            self._emit({"Jump": start}, scope)
+        self._place(end)

@@ -1,0 +1,253 @@
+"""Runs a stored program on the event loop. Its frame in the core decides what runs next, and runs most of it.
+
+Python compiles an instruction when the frame first stops at it. If the frame stops there again, the core has undone the
+instruction, and Python runs it as a plain statement.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Sequence
+from contextlib import aclosing
+
+from aurora_mysql.catalog.values.json_tags import strip_tags
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import ProgramOptions, RaisedCondition
+from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Ok, OutParameters, ResultSet
+from aurora_mysql.sql.result_types import from_type
+from aurora_mysql.sql.routines import conditions
+from aurora_mysql.sql.routines.call import enter_procedure, is_stored_call, resolve_call
+from aurora_mysql.sql.routines.compiled import CompiledProgram, ProgramRunner, StepKind
+from aurora_mysql.sql.routines.flow import CursorUse, Declare, Fail, Task, Test
+from aurora_mysql.sql.routines.nodes import Assign, Diagnostics, Return, Signal, Sql
+from aurora_mysql.sql.routines.program import Program, routine_program
+from aurora_mysql.sql.routines.trigger_rows import TriggerRows
+from aurora_mysql.sql.routines.variables import Variables, fetch_rows
+from aurora_mysql.sql.type_rules.truth import is_true
+
+#: Limits the memory that one session's cursor can use.
+_MAX_CURSOR_ROWS = 1_000_000
+_CURSOR_VALUES_PER_SLICE = 2000
+
+
+class Invocation(Variables):
+    """One run of a program.
+
+    `tx` is the invoking statement's transaction. It is None for a procedure called by a client, whose statements then
+    use transactions as if the client had sent them.
+    """
+
+    frame: _native.Frame
+    runner: ProgramRunner
+
+    def __init__(
+        self,
+        runner: ProgramRunner,
+        ctx: SessionContext,
+        tx: Transaction | None,
+        program: Program,
+        rows: TriggerRows | None = None,
+    ) -> None:
+        frame = _native.Frame(program.flow.native, runner.services.engine.native.core, ctx.session_id, tx is not None)
+        super().__init__(runner, ctx, tx, frame, rows)
+        self._program = program
+
+    async def run(self) -> AsyncGenerator[ResultSet, None]:
+        """Yield the program's result sets, each of which the caller must consume first. Raises any unhandled error."""
+        time_slice = TimeSlice(self.ctx)
+        while (kind := await self._run_until_declined(time_slice)) is not None:
+            position = self.frame.position
+            task = self._program.flow.instructions[position].task
+            assert task is not None
+            try:
+                if kind in ("read", "write") and await self._try_run_alone(writes=kind == "write"):
+                    continue
+                if isinstance(task, Sql):
+                    async with aclosing(self._run_sql(task, is_typed=kind == "result")) as results:
+                        async for result in results:
+                            yield result
+                else:
+                    await self._run_task(task)
+            except MySQLError as error:
+                raised = RaisedCondition("Error", error.errno, error.sqlstate, error.message)
+                if error.errno == 1317 or not self.frame.try_handle(position, raised):
+                    raise
+
+    async def _run_until_declined(self, time_slice: TimeSlice) -> StepKind | None:
+        """Return the kind of the step that the core has declined, or None once the program has ended."""
+        ctx, programs, compiled_key = self.ctx, self.runner.programs, None
+        while True:
+            if ctx.kill_query or time_slice.is_over():
+                await time_slice.yield_now()
+            # After any wait, the catalog may be another one.
+            compiled, options = programs.find(ctx, self._program, self.rows), programs.describe_session(ctx)
+            stop = self._run_frame(compiled, options, self.tx or ctx.transaction, is_single=False)
+            if stop == "ended":
+                return None
+            if stop == "paused":
+                await time_slice.yield_now()
+                continue
+            key = self.frame.position, options.read_locks
+            self.names = self._program.flow.instructions[key[0]].names
+            if key in compiled.steps or key == compiled_key:
+                return compiled.steps.get(key, "python")
+            await programs.compile_step(compiled, compiled_key := key, self)
+
+    def _run_frame(
+        self, compiled: CompiledProgram, options: ProgramOptions, tx: Transaction | None, *, is_single: bool
+    ) -> str:
+        ctx = self.ctx
+        scope = tx.handle if tx is not None else (ctx.get_variable("transaction_isolation"), ctx.autocommit)
+        results = ctx.row_count, ctx.found_rows, ctx.last_insert_id % (1 << 64)
+        stop, results = self.frame.run(compiled.native, scope, options, results, is_single)
+        ctx.row_count, ctx.found_rows, ctx.last_insert_id = results
+        conditions.apply_diagnostics(self.frame, ctx)
+        return stop
+
+    async def _try_run_alone(self, *, writes: bool) -> bool:
+        """Give a step the transaction that it has lacked. Return False if it had one, or has declined again."""
+        ctx, programs = self.ctx, self.runner.programs
+        if self.tx is not None or ctx.transaction is not None:
+            return False
+        options = programs.describe_session(ctx)
+
+        def run(tx: Transaction) -> bool:
+            return self._run_frame(programs.find(ctx, self._program), options, tx, is_single=True) != "declined"
+
+        return await programs.try_run_alone(ctx, run, writes=writes)
+
+    def _proceed(self, warnings: Sequence[Warning_] = ()) -> None:
+        """End the instruction, and enter the handler for the most recent of its `warnings` that has one."""
+        position = self.frame.position
+        if not any(self.frame.try_handle(position, conditions.to_condition(one)) for one in reversed(warnings)):
+            self.frame.proceed(True)
+
+    async def _run_task(self, task: Task) -> None:
+        warning_count = len(self.ctx.warnings)
+        if isinstance(task, Test):
+            self.frame.proceed(is_true(await self.evaluate(self.build_condition(task))))
+            return
+        if isinstance(task, Signal):
+            condition = await conditions.build_signal(task, self)
+            if condition.level == "Error" and self.frame.try_handle(self.frame.position, condition):
+                return
+            conditions.report_unhandled(condition, self.ctx)
+        elif isinstance(task, Declare):
+            value = await self.evaluate(task.default, task.variables[0].type)
+            for variable in task.variables:
+                self.store(variable, value)
+        elif isinstance(task, Assign):
+            name = task.row.lower(), task.name.lower()
+            self.assign_name((name[0], task.name), await self.evaluate(task.value, self.look_up(name)[0]))
+        elif isinstance(task, Return):
+            self.frame.set(self._program.result.number, await self.evaluate(task.value, self._program.result.type))
+        elif isinstance(task, CursorUse):
+            await self._use_cursor(task)
+        elif isinstance(task, Diagnostics):
+            await conditions.read_diagnostics(task, self)
+        elif isinstance(task, Fail):
+            raise mysql_error(task.errno)
+        self._proceed(self.ctx.warnings[warning_count:] if isinstance(task, Assign | CursorUse) else ())
+
+    async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet, None]:
+        """Run a statement. A query that `is_typed` uses its step's plan, so its columns are the same as in the core."""
+        ctx, statement = self.ctx, task.statement
+        if is_stored_call(statement, ctx.database):
+            ctx.warnings.clear()
+            async with aclosing(call(self.runner, statement, self)) as results:
+                async for nested in results:
+                    yield nested
+            self._proceed()
+            return
+        ctx.clear_warnings()
+        try:
+            typed = self.try_bind_typed(statement) if is_typed else None
+            result = await self.runner(ctx, typed or self.bind(statement), self.tx)
+        finally:
+            ctx.previous_warnings = ()
+        if isinstance(result, Ok):
+            ctx.row_count = result.affected_rows
+        elif isinstance(result, ResultSet):
+            ctx.row_count = -1
+            if task.into:
+                await self._select_into(task.into, result)
+            else:
+                yield result
+        self._proceed(ctx.warnings)
+
+    async def _select_into(self, targets: Sequence[str], result: ResultSet) -> None:
+        rows = await fetch_rows(result, 2)
+        if len(targets) != len(result.columns):
+            raise mysql_error(1222)
+        if len(rows) > 1:
+            raise mysql_error(1172)
+        if rows:
+            self.assign_row(targets, rows[0], result.columns)
+        else:
+            self.ctx.warn("Warning", 1329, mysql_error(1329).message)
+        self.ctx.row_count = len(rows)
+
+    async def _use_cursor(self, use: CursorUse) -> None:
+        columns = self.frame.get_cursor_columns(use.number)
+        if (use.step.action == "OPEN") != (columns is None):
+            raise mysql_error(1326 if columns is None else 1325)
+        if columns is None:
+            await self._open_cursor(use)
+        elif (row := self.frame.fetch(use.number)) is None:
+            raise mysql_error(1329)
+        elif len(row) != len(use.step.into):
+            raise mysql_error(1328)
+        else:
+            self.assign_row(use.step.into, row, columns)
+
+    async def _open_cursor(self, use: CursorUse) -> None:
+        result = await self.runner(self.ctx, self.bind(use.query), self.tx)
+        assert isinstance(result, ResultSet)
+        rows, time_slice = await fetch_rows(result, _MAX_CURSOR_ROWS + 1), TimeSlice(self.ctx)
+        if len(rows) > _MAX_CURSOR_ROWS:
+            raise mysql_error(1114, f"cursor {use.step.name}")
+        count = _CURSOR_VALUES_PER_SLICE // len(result.columns) + 1
+        for start in range(0, len(rows) + 1, count):
+            self.frame.add_cursor_rows(use.number, result.columns, list(map(tuple, rows[start : start + count])))
+            if time_slice.is_over():
+                await time_slice.yield_now()
+
+
+async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None]:
+    """Run a procedure, and yield its result sets.
+
+    Raises:
+        MySQLError: 1305, 1318, 1370, 1414, and any error that the procedure does not handle.
+    """
+    ctx, catalog = caller.ctx, runner.services.engine.catalog
+    routine, arguments = resolve_call(statement, ctx, catalog)
+    program = routine_program(routine)
+    callee, outputs = Invocation(runner, ctx, caller.tx, program), []
+    for parameter, variable, argument in zip(program.parameters, program.flow.variables, arguments, strict=False):
+        if parameter.mode != "IN":
+            if not (argument.is_placeholder or argument.is_user_variable or caller.find_target(argument.source)):
+                raise mysql_error(1414, variable.number + 1, f"{routine.database}.{routine.name}")
+            outputs.append((variable, argument))
+        if parameter.mode != "OUT":
+            value = await caller.evaluate(argument.source, variable.type) if argument.value is None else argument.value
+            callee.store(variable, value, variable.number + 1)
+    with enter_procedure(routine, ctx, catalog):
+        async with aclosing(callee.run()) as results:
+            async for result in results:
+                if caller.tx is not None:
+                    raise mysql_error(1415, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
+                yield result
+    for variable, argument in outputs:
+        if not argument.is_placeholder:
+            name = caller.find_target(argument.source) or ("", argument.source.strip("`").lower())
+            value, target = callee.frame.get(variable.number), caller.look_up(name)[0]
+            if variable.type.name == "json" and isinstance(value, str) and (target is None or target.name != "json"):
+                value = strip_tags(value)
+            caller.assign_name(name, value)
+    if returned := [variable for variable, argument in outputs if argument.is_placeholder]:
+        columns = [from_type(variable.name, variable.type) for variable in returned]
+        yield OutParameters(columns, [[callee.frame.get(variable.number) for variable in returned]])

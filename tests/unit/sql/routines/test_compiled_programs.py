@@ -1,0 +1,213 @@
+"""Test that stored programs run in the core, and that undoing, waiting and invalidation leave no trace."""
+
+import logging
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+from itertools import count
+
+import pymysql
+import pytest
+
+from aurora_mysql.sql.executor.executor import Executor
+from tests.support.cluster import wait_for
+from tests.support.local_server import query, run_local_server
+from tests.support.native_server import count_native, list_waiters, use_core_at_once
+
+AUDIT = "CREATE TRIGGER audit AFTER UPDATE ON items FOR EACH ROW INSERT INTO log (n) VALUES (NEW.n)"
+TOUCH = "UPDATE items SET n = n + 1 WHERE id = 1"
+_databases = count()
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("programs")) as running:
+        yield running
+
+
+class Client:
+    def __init__(self, server, database):
+        self.server, self.database, self.connection = server, database, server.connect(database=database)
+
+    def __call__(self, *statements):
+        return [query(self.connection, sql) for sql in statements][-1]
+
+    def run_natively(self, sql):
+        """Repeat a statement until the core runs it, and return that execution's result sets."""
+        for _ in range(12):
+            before = count_native(self.server)
+            with self.connection.cursor() as cursor:
+                cursor.execute(sql)
+                results = [list(cursor)]
+                while cursor.nextset():
+                    results.append(list(cursor))
+            if count_native(self.server) > before:
+                return results
+        raise AssertionError(f"{sql} stays in Python")
+
+    def fail(self, sql):
+        with pytest.raises(pymysql.MySQLError) as caught:
+            self(sql)
+        return caught.value.args[0]
+
+
+@pytest.fixture
+def run(server, monkeypatch, caplog):
+    use_core_at_once(monkeypatch, "worker")
+    with server.connect() as admin:
+        query(admin, f"CREATE DATABASE {(database := f'p{next(_databases)}')}")
+    client = Client(server, database)
+    client("CREATE TABLE items (id INT PRIMARY KEY, n INT)", "INSERT INTO items VALUES (1, 10), (2, 20), (3, 30)")
+    client("CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY, n TINYINT)")
+    with client.connection:
+        yield client
+    assert not [record for record in caplog.get_records("call") if record.levelno >= logging.ERROR]
+
+
+@pytest.fixture
+def other(run):
+    client = Client(run.server, run.database)
+    with client.connection:
+        yield client
+
+
+@pytest.fixture
+def plain_statements(monkeypatch):
+    """The texts of the programs' statements that Python has run."""
+    texts, run_inner = [], Executor.__call__
+    monkeypatch.setattr(Executor, "__call__", lambda *given: texts.append(given[2].text) or run_inner(*given))
+    return texts
+
+
+def test_cursors_handlers_calls_and_result_sets_run_in_the_core(run):
+    run("CREATE PROCEDURE add_to(INOUT total DECIMAL(6,1), amount INT) SET total = total + amount")
+    run("""CREATE PROCEDURE report(total DECIMAL(6,1), wanted INT, label TEXT) BEGIN
+        DECLARE done, amount INT DEFAULT 0;
+        DECLARE amounts CURSOR FOR SELECT n FROM items ORDER BY id LIMIT wanted;
+        DECLARE CONTINUE HANDLER FOR NOT FOUND SET done = done + 1;
+        START TRANSACTION; OPEN amounts;
+        reading: LOOP
+            FETCH amounts INTO amount;
+            IF done THEN LEAVE reading; END IF;
+            CALL add_to(total, amount); INSERT INTO log (n) VALUES (amount);
+        END LOOP;
+        SELECT ROW_COUNT(), n FROM log WHERE id = LAST_INSERT_ID();
+        CLOSE amounts; COMMIT;
+        SELECT n INTO amount FROM items WHERE id = 99;
+        SELECT total, done, CONCAT(label, '!'); END""")
+    assert run.run_natively("CALL report(-0.5, 2, 'a')") == [[(1, 20)], [(Decimal("29.5"), 2, "a!")], []]
+    assert run.run_natively("CALL report(NULL, 3, NULL)") == [[(1, 30)], [(None, 2, None)], []]
+    assert run("SELECT MAX(id) = LAST_INSERT_ID(), MAX(id) = COUNT(*) FROM log") == [(1, 1)]
+
+
+def test_a_declined_call_has_its_effects_once(run):
+    run("""CREATE PROCEDURE store(a INT, b INT) BEGIN
+        INSERT INTO log (n) VALUES (a); INSERT INTO log (n) VALUES (b); END""")
+    run.run_natively("CALL store(1, 2)")
+    assert run.fail("CALL store(7, 1000)") == 1264
+    assert run("SELECT SUM(n = 7), MAX(id) = COUNT(*) FROM log") == [(1, 1)]
+    run("BEGIN", "CALL store(8, 8)", "ROLLBACK")
+    assert run("SELECT COUNT(*) FROM log WHERE n = 8") == [(0,)]
+
+
+def test_a_missing_row_without_a_handler_is_a_warning(run):
+    run("CREATE PROCEDURE find(wanted INT) SELECT n INTO wanted FROM items WHERE id = wanted")
+    run.run_natively("CALL find(1)")
+    assert [row[1] for row in run("CALL find(9)", "SHOW WARNINGS")] == [1329]
+
+
+def test_statements_before_a_lock_wait_are_committed(run, other):
+    run(f"CREATE PROCEDURE touch(a INT) BEGIN INSERT INTO log (n) VALUES (a); {TOUCH}; END")
+    run.run_natively("CALL touch(1)")
+    other("BEGIN", TOUCH)
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(run.fail, "CALL touch(7)")
+        wait_for(lambda: list_waiters(run.server), 30, "the lock wait")
+        other(f"KILL QUERY {run.connection.thread_id()}")
+        assert waiting.result() == 1317
+    assert other("COMMIT", "SELECT COUNT(*) FROM log WHERE n = 7") == [(1,)]
+
+
+def test_triggers_share_the_time_and_keep_the_results_of_their_statement(run):
+    run("CREATE TABLE times (id INT AUTO_INCREMENT PRIMARY KEY, a TIMESTAMP(6), b TIMESTAMP(6), c DATETIME(6))")
+    run("""CREATE TRIGGER stamp BEFORE INSERT ON times FOR EACH ROW BEGIN
+        SET NEW.b = NOW(6), NEW.c = NEW.a; INSERT INTO log (n) VALUES (1), (2); END""")
+    run("SET time_zone = '+05:00'")
+    run.run_natively("INSERT INTO times (a) VALUES (NOW(6))")
+    assert run("SELECT MIN(a = b AND a = c), MAX(id) = LAST_INSERT_ID() FROM times") == [(1, 1)]
+
+
+def test_a_failing_trigger_undoes_its_statement(run):
+    run(AUDIT)
+    run.run_natively("UPDATE items SET n = id * 2 WHERE id > 0")
+    logged = run("BEGIN", "SELECT * FROM log")
+    assert run.fail("UPDATE items SET n = id * 50 WHERE id > 0") == 1264
+    assert (run("SELECT * FROM log"), run("SELECT n FROM items")) == (logged, [(2,), (4,), (6,)])
+
+
+def test_long_programs_and_statements_keep_their_steps_in_the_core(run, plain_statements):
+    run("""CREATE PROCEDURE fill(k INT, last INT) WHILE k <= last DO
+        INSERT INTO items VALUES (k, DAYOFMONTH('2025-01-01' + INTERVAL k DAY)); SET k = k + 1; END WHILE""")
+    run(AUDIT, "CALL fill(4, 30)", "BEGIN", "CALL fill(31, 4000)", "COMMIT", "UPDATE items SET n = n + 1")
+    assert run("SELECT COUNT(*), SUM(n) FROM log") == run("SELECT 4000, SUM(n) FROM items")
+    assert len(plain_statements) < 10
+
+
+def test_functions_run_in_the_row_executor(run):
+    run("CREATE FUNCTION amount(wanted INT) RETURNS INT READS SQL DATA RETURN (SELECT n FROM items WHERE id = wanted)")
+    run("CREATE FUNCTION note(a INT) RETURNS INT BEGIN INSERT INTO log (n) VALUES (a); RETURN a + 1; END")
+    assert run.run_natively("SELECT amount(id + 1) FROM items WHERE id >= amount(2) DIV 10") == [[(30,), (None,)]]
+    assert run("EXPLAIN SELECT note(1)", "SELECT COUNT(*) FROM log") == [(0,)]
+    in_duckdb = run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'")
+    assert run("SELECT note(n) FROM items WHERE id < 3 ORDER BY id DESC") == [(21,), (11,)]
+    assert [run("SELECT note(5)") for _ in range(3)] == [[(6,)]] * 3
+    assert run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'") == in_duckdb != []
+    assert run("SELECT n FROM log") == [(20,), (10,), (5,), (5,), (5,)]
+    run.run_natively("REPLACE INTO items VALUES (9, note(1))")
+    assert run.fail("INSERT INTO log (n) VALUES (note(1))") == 1442
+
+
+def test_changed_privileges_and_definitions_reach_compiled_programs(run, other):
+    run(
+        "CREATE USER owner",
+        f"GRANT ALL ON {run.database}.* TO owner",
+        AUDIT.replace("TRIGGER", "DEFINER = owner TRIGGER"),
+    )
+    run.run_natively(TOUCH)
+    other("ALTER TABLE log ADD m INT DEFAULT 7 FIRST")
+    assert run(TOUCH, "SELECT m, n FROM log ORDER BY id DESC LIMIT 1") == run("SELECT 7, n FROM items WHERE id = 1")
+    run.run_natively(TOUCH)
+    assert other("CREATE TEMPORARY TABLE log (n INT)", TOUCH, TOUCH, "SELECT COUNT(*) FROM log") == [(2,)]
+    other(f"REVOKE INSERT ON {run.database}.* FROM owner")
+    assert run.fail(TOUCH) == 1142
+
+
+def test_the_deepest_chain_of_triggers_fits_the_stack_of_a_worker(run):
+    run(*[f"CREATE TABLE t{level} (n INT)" for level in range(17)])
+    for level in range(16):
+        run(
+            f"CREATE TRIGGER g{level} AFTER INSERT ON t{level} FOR EACH ROW INSERT INTO t{level + 1} VALUES (NEW.n + 1)"
+        )
+    for _ in range(2):
+        run.run_natively("INSERT INTO t0 VALUES (0)")
+    assert run("SELECT DISTINCT n FROM t16") == [(16,)]
+
+
+@pytest.mark.parametrize("is_warm", [False, True])
+@pytest.mark.parametrize("sql", ["CALL spin({})", "SELECT spun({}) FROM items", "INSERT INTO log (n) VALUES ({})"])
+def test_an_endless_loop_lets_others_run_and_can_be_killed(run, other, sql, is_warm):
+    loop = "DECLARE k INT DEFAULT 0; DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET k = 0;"
+    loop += " WHILE k < 2 DO SET k = k + {}; END WHILE;"
+    run(f"CREATE PROCEDURE spin(step INT) BEGIN {loop.format('step')} END")
+    run(f"CREATE FUNCTION spun(step INT) RETURNS INT NO SQL BEGIN {loop.format('step')} RETURN k; END")
+    run(f"CREATE TRIGGER spins AFTER INSERT ON log FOR EACH ROW BEGIN {loop.format('NEW.n')} END")
+    if is_warm:
+        run.run_natively(sql.format(1))
+    with ThreadPoolExecutor(1) as pool:
+        spinning = pool.submit(run.fail, sql.format(0))
+        try:
+            wait_for(lambda: any(row[7] == sql.format(0) for row in other("SHOW PROCESSLIST")), 30, "the loop")
+            other.run_natively(TOUCH)
+        finally:
+            other(f"KILL QUERY {run.connection.thread_id()}")
+        assert spinning.result() == 1317
+    assert run("SELECT COUNT(*) FROM log WHERE n = 0") == [(0,)]
