@@ -54,7 +54,7 @@ class EngineOptions:
     dirty_rows_limit: int = 400_000
     apply_interval_s: float = 1.0
     apply_soon_rows: int = 2_000
-    apply_unasked_rows: int = 25_000
+    apply_unasked_rows: int = 50_000
     apply_batch_rows: int = 50_000
     checkpoint_rows: int = 500_000
     checkpoint_after_s: float = 300.0

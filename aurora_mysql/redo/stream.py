@@ -16,6 +16,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
 
 from aurora_mysql.errors import StorageError
@@ -159,6 +160,11 @@ class RedoStreamServer:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
+    @cached_property
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        """The event loop. Asking asyncio for it takes a system call."""
+        return asyncio.get_running_loop()
+
     def publish(self, last_lsn: int, parts: Sequence[bytes]) -> None:
         """Queue the records of a durable commit, which end at `last_lsn`. Call it in LSN order."""
         if type(parts) is SpilledRecords:
@@ -171,7 +177,7 @@ class RedoStreamServer:
         if not self._flush_scheduled:
             # Defer the flush, so that commits that became durable together share a frame.
             self._flush_scheduled = True
-            loop = asyncio.get_running_loop()
+            loop = self._loop
             now_s = loop.time()
             if (wait_s := self._flushed_s + FLUSH_INTERVAL_S - now_s) > 0 and now_s > self._prompt_until_s:
                 loop.call_later(wait_s, self._flush)
@@ -202,7 +208,7 @@ class RedoStreamServer:
         pending, self._pending = self._pending, []
         if not pending:
             return
-        self._flushed_s = asyncio.get_running_loop().time()
+        self._flushed_s = self._loop.time()
         if self.table_lockers:
             self._send(_TABLES_LOCKED_FRAME)
         start = size = 0
@@ -319,7 +325,7 @@ class RedoStreamServer:
     def _answer_sync(self, follower: Follower) -> None:
         """Send every commit that has been acknowledged, and then SYNCED (see replicas/writer_sync.py)."""
         self.confirm_role()
-        self._prompt_until_s = asyncio.get_running_loop().time() + PROMPT_FLUSH_S
+        self._prompt_until_s = self._loop.time() + PROMPT_FLUSH_S
         self._flush()
         if self.faults.should_fail(follower.id):
             self._drop(follower)

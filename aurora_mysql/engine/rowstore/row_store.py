@@ -408,8 +408,9 @@ class RowStore:
                 self.changes.record_rows(change.table_id, lsn, count)
                 rows += count
                 table = stored.keys.table
-                self._sizes[table.storage_name] += estimate_growth(change)
-                if not stored.policy.is_permanent:
+                if growth := estimate_growth(change):
+                    self._sizes[table.storage_name] += growth
+                if growth > 0 and not stored.policy.is_permanent:
                     self._keep_if_large(table)
                 if commit.schema is not None and (table.database, table.name) in commit.schema.delta.tables:
                     stored.unload()  # the rows may already have the new definition

@@ -61,10 +61,10 @@ impl CommitQueue {
         self.0.lock().unwrap().queued.push_back(session);
     }
 
-    /// Returns whether commits are queued of which the event loop doesn't know.
-    pub fn needs_signal(&self) -> bool {
+    /// Returns the number of queued commits of which the event loop doesn't know.
+    pub fn count_unsignalled(&self) -> usize {
         let state = self.0.lock().unwrap();
-        !state.is_busy && !state.queued.is_empty()
+        if state.is_busy { 0 } else { state.queued.len() }
     }
 
     /// Tells the event loop about the queued commits, if that is necessary.

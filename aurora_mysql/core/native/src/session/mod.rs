@@ -7,6 +7,7 @@ pub mod commits;
 mod completion;
 pub mod connection;
 pub mod freshness;
+mod gathering;
 pub mod link;
 pub mod postgresql;
 pub mod prepared;

@@ -12,13 +12,12 @@ use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
 
 use super::Core;
+use super::gathering::Gathering;
 use crate::ids::SessionId;
 use crate::socket::Event;
 
 const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;
-/// A worker signals queued commits when it runs out of commands, or after this time. Larger groups cost less.
-const MAX_GATHER_TIME: Duration = Duration::from_micros(500);
 /// A worker looks for waits for locks and redo that have timed out at this interval.
 const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -54,19 +53,19 @@ impl Worker {
         let (mut events, mut buffer, mut response) = (Vec::with_capacity(64), vec![0; READ_BYTES], Vec::new());
         let (mut ready, mut lock_waiters, mut checked) = (Vec::new(), HashSet::default(), Instant::now());
         let interval = Timespec::try_from(LOCK_CHECK_INTERVAL).expect("the interval is short");
-        let mut gathering_since = None;
+        let mut gathering = None;
         while !self.is_stopped.load(SeqCst) {
-            gathering_since = core.commits.needs_signal().then(|| gathering_since.unwrap_or_else(Instant::now));
+            let commits = core.commits.count_unsignalled();
+            gathering = (commits > 0).then(|| Gathering::update(gathering, commits, Instant::now()));
             let timeout =
-                gathering_since.map(|_| Timespec::default()).or((!lock_waiters.is_empty()).then_some(interval));
+                gathering.as_ref().map(|_| Timespec::default()).or((!lock_waiters.is_empty()).then_some(interval));
             let result = epoll::wait(&self.poller, spare_capacity(&mut events), timeout.as_ref());
             assert!(matches!(result, Ok(_) | Err(Errno::INTR)), "epoll failed: {result:?}");
-            if gathering_since.take_if(|since| events.is_empty() || since.elapsed() > MAX_GATHER_TIME).is_some() {
+            if gathering.take_if(|group| events.is_empty() || group.is_complete(Instant::now())).is_some() {
                 core.commits.signal(core);
             }
             for token in events.drain(..).map(|event| event.data.u64()) {
                 if token == EVENT_TOKEN {
-                    self.event.reset();
                     ready.extend(self.scheduled.lock().unwrap().drain().map(|id| (id, false)));
                 } else {
                     ready.push((SessionId(token), true));
@@ -117,7 +116,9 @@ impl Pool {
         let poller = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let worker =
             Arc::new(Worker { poller, event: Event::new()?, scheduled: Mutex::default(), is_stopped: false.into() });
-        worker.watch(&worker.event.0, EVENT_TOKEN)?;
+        // Each signal is an edge, so the worker needs no system call to reset the event.
+        let flags = epoll::EventFlags::IN | epoll::EventFlags::ET;
+        epoll::add(&worker.poller, &worker.event.0, epoll::EventData::new_u64(EVENT_TOKEN), flags)?;
         let (running, core) = (worker.clone(), core.clone());
         std::thread::Builder::new().name(format!("core-{number}")).spawn(move || running.run(&core))?;
         Ok(self.0[number].get_or_init(|| worker).clone())
