@@ -401,6 +401,8 @@ class PreparedText:
     """Holds the statements that serve the executions of a prepared statement."""
 
     def add(self, statement: Statement) -> None: ...
+    def allow_folding(self) -> None:
+        """Let the folded statements of the session's cache serve the executions too."""
 
 @final
 class StatementCache:
@@ -412,7 +414,14 @@ class StatementCache:
         """Answer COM_STMT_PREPARE of `sql` with `response`, under a new id and with the session's status flags."""
     def add(self, sql: str, statement: Statement) -> None:
         """Use `statement` for the texts that differ from `sql` only in literals that its template accepts."""
+    def add_variant(self, key: bytes, statement: Statement) -> None:
+        """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
+
+def fold_statement(
+    sql: bytes, execution: tuple[bytes, bytes] | None, cache: StatementCache | None
+) -> tuple[Any, ...] | None:
+    """Return the fields of `Folded`. `execution` has the bytes after the id of a COM_STMT_EXECUTE, and the types."""
 
 def make_postgresql_template(sql: str) -> tuple[str, list[int], list[str]] | None:
     """Return a simple query with parameters in place of its literals, their types, and their values."""
@@ -878,8 +887,8 @@ class TextRows:
     """The rows of a VALUES list or of delimited text. Large texts are read without the GIL."""
 
     @staticmethod
-    def read_values(text: bytes) -> tuple[TextRows, int, int] | None:
-        """Return the literals of the rows that `text` starts with, the end of the first row and that of the last.
+    def read_values(text: bytes) -> tuple[TextRows, bytes, int, int] | None:
+        """Return the cells of the rows that `text` starts with, their sample, its number of rows, and their end.
 
         Return None if the text must be tokenized. It is UTF-8, encoded with surrogatepass.
         """
@@ -897,8 +906,8 @@ class TextRows:
         """The number of values in the first row."""
     @property
     def size_bytes(self) -> int: ...
-    @property
-    def has_expressions(self) -> bool: ...
+    def has_one_value(self, position: int) -> bool:
+        """Return whether the rows agree in a cell, apart from NULLs."""
     def encode(self, start: int, stop: int, fields: Sequence[tuple[bool, bool]]) -> Rows | None:
         """Return a slice of the rows. Each field says whether it is binary, and whether it accepts NULL.
 

@@ -108,6 +108,22 @@ class Template(NamedTuple):
     has_cells: bool = False
     hex_cells: Sequence[int] = ()
     names_columns: bool = False
+    max_folded_byte: int | None = None
+
+
+class Folded(NamedTuple):
+    """A statement with one row, item or branch of each form. `folding/mod.rs` explains the fields."""
+
+    key: bytes
+    sample: str
+    bound: list[Any]
+    literals: list[Any]
+    runs: list[list[int]]
+    #: The numbers of rows and of literals in the sample of a VALUES list.
+    values: tuple[int, int] | None
+    has_unusual_spelling: bool
+    #: The cache has a statement that serves it.
+    is_compiled: bool
 
 
 class NativeRecord(NamedTuple):

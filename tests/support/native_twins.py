@@ -35,7 +35,7 @@ class PacketClient(RawClient):
         """Run a statement with a question mark for each value."""
         if not is_binary:
             sql = template.replace("?", "{}").format(*[escape_item(value, "utf8") for value in values])
-            return self._read_response(self.command(b"\x03" + sql.encode()))
+            return self._read_response(self.command(b"\x03" + sql.encode(errors="surrogateescape")))
         if template not in self._prepared:
             reply = self.command(b"\x16" + template.encode())
             if reply[0] == _ERROR:

@@ -30,7 +30,7 @@ from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import cut
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
+from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.result import Result
 
 #: COM_REFRESH bits. TABLES comes last because FLUSH would parse the next word as a table name.
@@ -79,7 +79,7 @@ class CommandHandler(ResponseWriter):
         """End the command, and produce the record of its last statement."""
         ctx, self.on_result = self.ctx, None
         if ctx.running is not None:
-            self.native.refine_reason(ctx.running)
+            self.native.lookup.refine_reason(ctx.running)
             self.server.services.statements.end(ctx)
         ctx.command = "Sleep"
         ctx.info = None
@@ -146,9 +146,7 @@ class CommandHandler(ResponseWriter):
         # Some clients include the C string's terminating NUL in the SQL text.
         sql = self.decode(payload[1:].rstrip(b"\0"))
         normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
-        if normalized is None:
-            self.native.decline(PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT)
-        elif self.native.try_query(payload, sql, normalized):
+        if self.native.try_query(payload, sql, normalized):
             return
         self._begin()
         record_statement(self, self.shared, payload, sql)
@@ -203,6 +201,7 @@ class CommandHandler(ResponseWriter):
 
     async def _run_text(self, sql: str) -> None:
         await self.connection.server.admission.wait_for_slot()
+        await self.native.lookup.compile_folded()
         await self.send_all(self.executor.execute(self.ctx, sql))
 
     # --- other commands ---

@@ -11,7 +11,7 @@ import asyncio
 import logging
 import struct
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Protocol
 
@@ -20,8 +20,7 @@ from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecor
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
-from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
 from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_states import SessionState
@@ -30,15 +29,11 @@ from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
-from aurora_mysql.sql.context.statement_record import RunningStatement
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
 from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
 from aurora_mysql.sql.executor.autocommit import rolls_back_on_timeout
-from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
 from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
-from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS, Cut
-from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES, Cut
 
 log = logging.getLogger(__name__)
 
@@ -56,8 +51,6 @@ _CLOSE_COMMAND = b"\x19"
 _QUIT_COMMAND = b"\x01"
 #: COM_QUERY, COM_PING and COM_STMT_PREPARE.
 _FIRST_COMMANDS = (b"\x03", b"\x0e", b"\x16")
-#: The position of the parameters in COM_STMT_EXECUTE.
-_PARAMETERS_OFFSET = 10
 
 
 class PreparedOwner(Protocol):
@@ -96,8 +89,7 @@ class NativeSession:
         self._skips_next = False
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
-        #: The statements and the key under which the running command was looked for in vain.
-        self._uncompiled: tuple[NativeStatements, Key] | None = None
+        self.lookup = NativeLookup(handler, shared)
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
 
     # -- entering the core ------------------------------------------------------------------------------------------
@@ -126,26 +118,13 @@ class NativeSession:
         self._move_to_core(self._open(state))
         return True
 
-    def try_query(self, payload: bytes, sql: str, normalized: Cut) -> bool:
+    def try_query(self, payload: bytes, sql: str, normalized: Cut | None) -> bool:
         """Start a COM_QUERY in the core. Return False, having only noted the reason, if Python must run it."""
         if (native := self._find_statements()) is None:
             return self.decline(PythonReason.SESSION_STATE)
-        literals = normalized.literals
-        key = native.refine(normalized.key, literals)
-        compiled = native.compiled.get(key)
-        if compiled is None:
-            known = self._find_known(native, key)
-            if isinstance(known, PythonReason):
-                compiled = known
-            elif normalized.has_unusual_spelling and known.found is not None and known.found.headings:
-                compiled = PythonReason.TEXT
-            else:
-                compiled = native.compile(self._handler.ctx, key, known, sql, literals)
-        elif key is not normalized.key and not isinstance(compiled, PythonReason):
-            native.cache.add(sql, compiled)  # the core keeps only the recent variants
-        obstacle = self._find_obstacle()
-        if isinstance(compiled, PythonReason):
-            return self.decline(compiled)
+        reason, obstacle = self.lookup.find_text(native, payload, sql, normalized), self._find_obstacle()
+        if reason is not None:
+            return self.decline(reason)
         if obstacle is not None:
             return self.decline(obstacle)
         return self._enter(self._open(), payload) or self.decline(self._declined or PythonReason.LITERAL)
@@ -154,7 +133,7 @@ class NativeSession:
         """Start a COM_STMT_EXECUTE in the core. Return False, having only noted the reason, if Python must run it."""
         if payload[5:6] != b"\0" or statement.long_data or statement.error or statement.cursor:
             return self.decline(PythonReason.PARAMETER)
-        if len(payload) > MAX_CACHED_CHARS:
+        if len(payload) > MAX_NATIVE_BYTES:
             return self.decline(PythonReason.TOO_LARGE)
         if (
             statement.prepared.source.database != self._handler.ctx.database
@@ -165,7 +144,7 @@ class NativeSession:
         if packed is None or len(packed) != 2 * statement.param_count:
             return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
-        text, obstacle = self._find_prepared(native, payload, statement, types), self._find_obstacle()
+        text, obstacle = self.lookup.find_prepared(native, payload, statement, types), self._find_obstacle()
         if isinstance(text, PythonReason):
             return self.decline(text)
         statement.types = types
@@ -182,19 +161,6 @@ class NativeSession:
         self._handler.ctx.python_reason, self._skips_next = reason, False
         return False
 
-    def refine_reason(self, running: RunningStatement) -> None:
-        """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
-        ctx, uncompiled, self._uncompiled = self._handler.ctx, self._uncompiled, None
-        is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
-        if (is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE) and list_value_kinds(
-            running.params
-        ) is None:
-            ctx.python_reason = PythonReason.PARAMETER
-        elif running.errno and (is_uncached or running.command == "Prepare"):
-            ctx.python_reason = PythonReason.ERROR_OR_WARNING
-        elif is_uncached and uncompiled is not None and uncompiled[0].find_known(uncompiled[1]):
-            ctx.python_reason = PythonReason.WARM_UP
-
     def unbind(self, statement_id: int) -> None:
         """Keep the core from running a prepared statement whose state may change."""
         if self._session is not None:
@@ -206,38 +172,6 @@ class NativeSession:
 
     def _find_statements(self) -> NativeStatements | None:
         return self._shared.find() if self._channel.may_use_core else None
-
-    def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
-        self._uncompiled = native, key
-        return native.find_known(key) or PythonReason.NOT_CACHED
-
-    def _find_prepared(
-        self, native: NativeStatements, payload: bytes, statement: Statement, types: tuple[int, ...]
-    ) -> _native.PreparedText | PythonReason:
-        prepared = statement.prepared
-        try:
-            values: Sequence[Value] = ()
-            if types:
-                values = read_parameters(Reader(payload, _PARAMETERS_OFFSET), len(types), types, {}, "utf-8")[0]
-        except MySQLError:
-            return PythonReason.ERROR_OR_WARNING  # Python reports the error
-        values = convert_numbers(values, prepared.numeric_placeholders)
-        if (kinds := list_value_kinds(values)) is None:
-            return PythonReason.PARAMETER
-        key = native.refine(prepared.make_key(kinds), prepared.values(values))
-        if (compiled := native.compiled.get(key)) is None:
-            if isinstance(known := self._find_known(native, key), PythonReason):
-                return known
-            compiled = native.compile(self._handler.ctx, key, known, prepared, values)
-        if isinstance(compiled, PythonReason):
-            return compiled
-        text = native.get_prepared(key)
-        text.add(compiled)  # the core keeps only the recent variants
-        shared = None if statement.sql in native.preparations else self._shared.find_prepared(statement.sql)
-        if shared is not None and shared.prepared.source == prepared.source:
-            native.preparations.add(statement.sql)
-            native.cache.add_preparation(statement.sql, text, len(types), shared.build_response(0, 0), shared.prepared)
-        return text
 
     def _find_obstacle(self) -> PythonReason | None:
         """Return what keeps the session from entering the core with this command, if anything does."""
@@ -479,7 +413,7 @@ class NativeSession:
 
 def _read_types(payload: bytes, statement: Statement) -> bytes | None:
     """Return the packed parameter types of a COM_STMT_EXECUTE, or None if the client has never sent any."""
-    count, at = statement.param_count, _PARAMETERS_OFFSET + (statement.param_count + 7) // 8
+    count, at = statement.param_count, PARAMETERS_OFFSET + (statement.param_count + 7) // 8
     if count and payload[at : at + 1] == b"\1":
         return payload[at + 1 : at + 1 + 2 * count]
     return None if count and statement.types is None else struct.pack(f"<{count}H", *(statement.types or ()))

@@ -237,6 +237,7 @@ class PreparedStatements:
     async def _execute(self, statement: Statement, params: Sequence[Value]) -> None:
         self._handler.ctx.wire_format = "binary"
         try:
+            await self._native.lookup.compile_folded()
             result = await self._executor.execute_prepared(self._handler.ctx, statement.prepared, params)
         except MySQLError as error:
             self._announce_columns(error, statement, has_cursor=False)

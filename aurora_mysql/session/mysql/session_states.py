@@ -19,7 +19,7 @@ from aurora_mysql.sql.context.quarantine import encode_text
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
+from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES
 from aurora_mysql.sql.result import ResultColumn, Value
 from aurora_mysql.sql.statements.transactions.statements import settings_flags
 
@@ -103,7 +103,7 @@ class SessionStates:
             encode_text(ctx.database),
             settings_flags(ctx),
             results.deprecates_eof,
-            max_command_bytes=min(MAX_CACHED_CHARS, max_packet_bytes),
+            max_command_bytes=min(MAX_NATIVE_BYTES, max_packet_bytes),
             record_above_s=-1.0 if services.native_statistics.wants_every_record else ctx.long_query_time_s,
             counts_found_rows=ctx.found_rows_flag,
             checks_foreign_keys=bool(get("foreign_key_checks", True)),

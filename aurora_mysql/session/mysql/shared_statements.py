@@ -6,7 +6,7 @@ from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_states import SessionState
 from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
+from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
 from aurora_mysql.sql.statements.transactions.statements import reads_lock
 
 
@@ -44,5 +44,5 @@ class SharedStatements:
         return None if shared is None else shared.prepared_texts.get(sql)
 
     def add_prepared(self, text: PreparedText) -> None:
-        if text.prepared.shared and len(text.prepared.sql) <= LONGEST_CHARS and (shared := self.find()) is not None:
+        if text.prepared.shared and len(text.prepared.sql) <= MAX_CACHED_CHARS and (shared := self.find()) is not None:
             shared.add_prepared_text(text.prepared.sql, text)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from aurora_mysql.catalog.model import Index, Routine, Table
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -138,6 +139,13 @@ class Parameter(Expr):
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
+class RepeatedParameter(Expr):
+    """A literal of a `Repetition`, which differs in each of its units."""
+
+    index: int
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
 class ColumnRef(Expr):
     """A column as it is stored, so a TIMESTAMP is in UTC."""
 
@@ -234,6 +242,22 @@ class InList(Expr):
 
     collation: str | None = None
     list_index: int | None = None
+    #: Set if the items are the forms of any number of units.
+    repetition: Repetition | None = None
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class RepeatedOr(Expr):
+    """An `Or` whose conditions are the forms of any number of units."""
+
+    repetition: Repetition
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class RepeatedCase(Expr):
+    """A `Case` whose branches are the forms of any number of units."""
+
+    repetition: Repetition
 
 
 @dataclass(slots=True, eq=False)

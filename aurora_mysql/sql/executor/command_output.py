@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol
 
 from mysql_mimic.types import ColumnType as WireType
 
@@ -10,6 +11,17 @@ from aurora_mysql.sql.context.fallback_reasons import PythonReason, require
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.result import ResultColumn
 from aurora_mysql.sql.result_types import NOT_FIXED, ZEROFILL
+
+
+class ResultFormat(Protocol):
+    """Describes the results that a kind of session receives. Equal formats have the same hash."""
+
+    @property
+    def charset(self) -> str: ...
+
+    def encode_header(self, columns: Sequence[ResultColumn]) -> tuple[bytes, int]: ...
+
+    def __hash__(self) -> int: ...
 
 
 def describe_output(columns: Sequence[ResultColumn], text_results: frozenset[int], *, is_binary: bool) -> Data:

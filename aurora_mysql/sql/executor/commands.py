@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.command_output import describe_output
+from aurora_mysql.sql.executor.hints import read_hints
 from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -71,9 +72,6 @@ def build_command(
         for expression in write.list_expressions():
             pinned |= expression.pinned
             sized |= expression.sized
-    # The rows of an INSERT share their programs, which know only the literals of the first.
-    has_more_rows = isinstance(plan, InsertPlan) and len(params) > plan.params_per_row + plan.tail_params > 0
-    require(not (has_more_rows and (pinned or sized)), PythonReason.LITERAL)
     description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
         "max_byte": max_byte,
@@ -128,13 +126,20 @@ def find_max_byte(ctx: SessionContext, result_charset: str) -> int:
     return min(MAX_BYTES[one] for one in charsets)
 
 
+def require_native_hints(statement: Statement, plan: Plan) -> None:
+    """Refuse the hints that only Python applies. In the core, only a wait for a lock can exceed a time limit."""
+    hints = read_hints(statement)
+    never_waits = isinstance(plan, RowQuery) and not plan.program.functions
+    require(not hints.changes_session and (hints.time_limit_ms is None or never_waits), PythonReason.CLAUSE)
+
+
 def _describe_action(
     plan: Plan, ctx: SessionContext, *, is_binary: bool, is_sent: bool
 ) -> tuple[Data, RowProgram | None, Sequence[WritePlan]]:
     require(ctx.settings.aurora_memory_plans, PythonReason.SESSION_STATE)
     if isinstance(plan, InsertPlan):
         require(plan.query is None, PythonReason.CLAUSE)
-        return {"Insert": {"row_width": plan.params_per_row, "tail": plan.tail_params}}, None, [plan.target]
+        return "Insert", None, [plan.target]
     if not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)
     if isinstance(plan, RowQuery | LockingQuery):

@@ -35,9 +35,10 @@ from aurora_mysql.sql.executor.caches.text_cache import (
     find_hex_cells,
     nulls_of,
 )
-from aurora_mysql.sql.executor.hints import applying_hints, read_hints
+from aurora_mysql.sql.executor.command_output import ResultFormat
+from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
 from aurora_mysql.sql.executor.native_caches import NativeCaches
-from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
+from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
 from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
 from aurora_mysql.sql.executor.programs.cache import ProgramCache
@@ -61,7 +62,6 @@ from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.invocation import call
 from aurora_mysql.sql.routines.variables import Variables
-from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
 from aurora_mysql.sql.statements.transactions import statements as verbs
 from aurora_mysql.util.closing_stream import close
@@ -229,7 +229,7 @@ class Executor(SessionOperations):
         if entry.hex_cells and "" in literals:
             return None  # x'' is not a cell
         work = self._run_cached(ctx, entry, entry.params(literals), lambda: self.planning.split(ctx, sql)[0])
-        return self._run_tracked(ctx, entry.verb, entry.counter, sql, work)
+        return self._run_tracked(ctx, entry.verb, entry.counter, sql, work, entry.hints)
 
     async def _run_cached(
         self, ctx: SessionContext, entry: KnownStatement, params: Sequence[Value], statement: Callable[[], Statement]
@@ -290,7 +290,8 @@ class Executor(SessionOperations):
                 counter,
                 statement if cached is None else None,
                 nulls_of(extracted),
-                warnings=warnings,
+                warnings=warnings if cached is None else (*warnings, *cached.hint_warnings),
+                hints=read_hints(statement) if statement.hints else None,
                 shape=shape,
                 hex_cells=hex_cells,
             )
@@ -302,9 +303,9 @@ class Executor(SessionOperations):
         Raises:
             MySQLError: the statement failed and changed nothing. The transaction stays open, except after 1213.
         """
-        keyword = statement.type
+        keyword, hints = statement.type, read_hints(statement) if statement.hints else None
         work = self._run(ctx, statement, text)
-        return await self._run_tracked(ctx, keyword, counter_of(keyword), statement.text, work, statement)
+        return await self._run_tracked(ctx, keyword, counter_of(keyword), statement.text, work, hints)
 
     async def _run_tracked(
         self,
@@ -313,12 +314,9 @@ class Executor(SessionOperations):
         counter: str,
         text: str,
         work: Coroutine[Any, Any, Result],
-        statement: Statement | None = None,
+        hints: Hints | None,
     ) -> Result:
-        """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation.
-
-        `statement` supplies the hints. A statement from the text cache has none.
-        """
+        """Await `work` with the per-statement bookkeeping: counters, diagnostics, time limit and error translation."""
         self.services.status[counter] += 1
         began_s = perf_counter()
         if ctx.running is not None:
@@ -328,7 +326,7 @@ class Executor(SessionOperations):
         if ctx.warnings and keyword not in _KEEP_WARNINGS:
             ctx.clear_warnings()
         try:
-            limit_ms = get_time_limit_ms(ctx, keyword, statement)
+            limit_ms = get_time_limit_ms(ctx, keyword, hints)
             result = await (run_within(self.services, ctx, limit_ms, work) if limit_ms else work)
         except (MySQLError, RecursionError) as failed:
             # Don't bind the error to a local: its traceback holds this frame, and the cycle would retain the statement.
@@ -359,9 +357,11 @@ class Executor(SessionOperations):
             result.rerun = lambda tx: self(ctx, get_statement(), tx)
 
     def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Coroutine[Any, Any, Result]:
-        return self._run_hinted(ctx, statement) if statement.hints else self._plan_and_run(ctx, statement, text)
+        return self._run_hinted(ctx, statement, text) if statement.hints else self._plan_and_run(ctx, statement, text)
 
-    async def _run_hinted(self, ctx: SessionContext, statement: Statement) -> Result:
+    async def _run_hinted(self, ctx: SessionContext, statement: Statement, text: str | None) -> Result:
+        if not read_hints(statement).changes_session:
+            return await self._plan_and_run(ctx, statement, text)
         with applying_hints(statement, self.services.variables, ctx):
             return await self._plan_and_run(ctx, statement, None)
 
@@ -387,9 +387,8 @@ class Executor(SessionOperations):
             if cached.hint_warnings and not ctx.programs:
                 _warn_about_forms(ctx, cached.hint_warnings)
             catalog = self.engine.catalog
-            plan = cached.plan if statement.rows is None else ScannedInsert(cached.plan, statement.rows)
             try:
-                result = await run_plan(self.services, ctx, plan, params, statement.text)
+                result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
             except StalePlanError:
                 continue
             except (MySQLError, duckdb.Error) as error:
@@ -445,7 +444,7 @@ class Executor(SessionOperations):
         )
         if entry is not None:
             work = self._run_cached(ctx, entry, entry.bind(values), lambda: bind(prepared.statement, params))
-            return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, prepared.statement)
+            return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, entry.hints)
         statement = await bind_any(self.planning, ctx, prepared.statement, params)
         result = await self.run(ctx, statement)
         # The statement, or a function that it called, may have changed what a plan depends on.
@@ -463,7 +462,7 @@ class Executor(SessionOperations):
         """PREPARE name FROM 'text'|@v, EXECUTE name [USING @a, ...], DEALLOCATE|DROP PREPARE name."""
         if statement.type == "EXECUTE":
             source, bound = sql_prepare.bind_execute(ctx, statement)
-            limit_ms = 0 if ctx.programs else get_time_limit_ms(ctx, bound.type, bound)
+            limit_ms = 0 if ctx.programs else get_time_limit_ms(ctx, bound.type, read_hints(bound))
             with use_database_of(source, self.engine, ctx):
                 work = self._run(ctx, bound)
                 return await (run_within(self.services, ctx, limit_ms, work) if limit_ms else work)

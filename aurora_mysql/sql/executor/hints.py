@@ -15,8 +15,10 @@ from decimal import Decimal
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.context.variables.variable_definitions import HINTABLE, VARIABLES
+from aurora_mysql.sql.context.variables.variable_definitions import HINTABLE, VARIABLES, Effect
+from aurora_mysql.sql.context.variables.variable_values import validate_value
 from aurora_mysql.sql.parse.hints import MAX_COMMENT_CHARS, split_hints
+from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
 
@@ -26,6 +28,7 @@ _ASSIGNMENT = re.compile(
     re.IGNORECASE,
 )
 _MILLISECONDS = re.compile(r"[0-9]{1,10}")
+_READS_VARIABLES = re.compile("@@|_variables|_VARIABLES")
 _QUERIES = ("SELECT", "WITH", "(")
 
 
@@ -53,7 +56,25 @@ def read_hints(statement: Statement) -> Hints:
     limit_ms = hints.assignments.get("max_execution_time")
     if hints.time_limit_ms is None and isinstance(limit_ms, int):
         hints.time_limit_ms = limit_ms
+    if hints.assignments and not _may_read_variables(statement):
+        hints.assignments = {name: value for name, value in hints.assignments.items() if _has_effect(name, value)}
     return hints
+
+
+def _may_read_variables(statement: Statement) -> bool:
+    return len(statement.text) > MAX_NATIVE_BYTES or _READS_VARIABLES.search(statement.text) is not None
+
+
+def _has_effect(name: str, value: Value) -> bool:
+    """Return False for a valid value that only tunes MySQL, or that is the statement's time limit."""
+    if name == "optimizer_switch" or (VARIABLES[name].effect is not Effect.HARMLESS and name != "max_execution_time"):
+        return True
+    warnings: list[object] = []
+    try:
+        validate_value(name, VARIABLES[name], value, lambda *warning: warnings.append(warning))
+    except MySQLError:
+        return True
+    return bool(warnings)
 
 
 def _read_comment(hints: Hints, comment: str, statement: Statement, index: int) -> None:

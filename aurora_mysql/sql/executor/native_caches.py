@@ -7,7 +7,8 @@ from collections.abc import Hashable, Sequence
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatements
-from aurora_mysql.sql.executor.native_statements import NativeStatements, ResultFormat
+from aurora_mysql.sql.executor.command_output import ResultFormat
+from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.executor.planning import Planning
 
 _MAX_CACHES = 512

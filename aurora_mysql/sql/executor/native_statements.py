@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Hashable, Sequence
-from typing import Any, Protocol
+from typing import Any
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Template
@@ -18,13 +18,14 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
-from aurora_mysql.sql.executor.commands import build_call, build_command
-from aurora_mysql.sql.executor.hints import Hints, read_hints
+from aurora_mysql.sql.executor.command_output import ResultFormat
+from aurora_mysql.sql.executor.commands import build_call, build_command, require_native_hints
+from aurora_mysql.sql.executor.folded_statements import FoldedStatements
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
-from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link
 from aurora_mysql.sql.statements.transactions.statements import (
     SAVEPOINT_KEYWORDS,
@@ -37,19 +38,9 @@ log = logging.getLogger(__name__)
 _PLAN_BYTES_PER_CHAR = 40
 #: The memory of a prepared statement's description, apart from its text.
 _PREPARED_BYTES = 6000
+_PLACEHOLDER_BYTES = 150
 #: Stands for a value that each command supplies.
 _GIVEN: Any = object()
-
-
-class ResultFormat(Protocol):
-    """Describes the results that a kind of session receives. Equal formats have the same hash."""
-
-    @property
-    def charset(self) -> str: ...
-
-    def encode_header(self, columns: Sequence[ResultColumn]) -> tuple[bytes, int]: ...
-
-    def __hash__(self) -> int: ...
 
 
 class _SizedKey(Key):
@@ -74,12 +65,15 @@ class NativeStatements:
         self._planning, self._text_cache, self._environment, self._results = planning, text_cache, environment, results
         self._services, self._catalog, self._version = services, services.engine.catalog, services.variables.version
         self.cache = _native.StatementCache()
+        self.folded = FoldedStatements(planning, self.cache, results)
         #: A reason marks a statement that the core can't run.
         self.compiled: dict[Key, _native.Statement | PythonReason] = {}
         #: The entries whose plans serve literals of any size, but whose commands don't.
         self._selectors: dict[Key, Selector] = {}
         #: The session layer's descriptions of the statements that such sessions have prepared, by their texts.
         self.prepared_texts: dict[str, Any] = {}
+        #: The prepared texts that the core keeps.
+        self._opened: set[str] = set()
         #: The texts whose COM_STMT_PREPARE the core answers.
         self.preparations: set[str] = set()
         #: The text cache entry of each compiled statement, and its text unless it is prepared.
@@ -97,12 +91,14 @@ class NativeStatements:
         return self._services.variables.version == self._version
 
     def add_prepared_text(self, sql: str, text: object) -> None:
-        self._planning.memory.add(_PREPARED_BYTES + len(sql))
+        self._planning.memory.add(_PREPARED_BYTES + len(sql) + _PLACEHOLDER_BYTES * sql.count("?"))
         self.prepared_texts[sql] = text
 
     def clear(self) -> None:
         self.cache.clear()
         self.compiled.clear()
+        self.folded.clear()
+        self._opened.clear()
         self._selectors.clear()
         self.prepared_texts.clear()
         self._sources.clear()
@@ -144,6 +140,9 @@ class NativeStatements:
         """Return the variants of the prepared statement that has this key for some kinds of values."""
         sql, (sql_mode, _) = key[:2]
         database = self._environment[0]
+        if sql not in self._opened:
+            self._planning.memory.add(ENTRY_BYTES + 3 * len(sql))
+            self._opened.add(sql)
         return self.cache.open_prepared(encode_text(str(sql)), encode_text(f"{database}\0{sql_mode}\0"))
 
     def refine(self, key: Key, values: Sequence[Value]) -> Key:
@@ -226,7 +225,7 @@ class NativeStatements:
                 template = template._replace(params=(parse_savepoint_name(statement),))
             return _native.Statement(name, tag, template, None, 0), frozenset()
         require(known.verb in NATIVE_TYPES or cached.plan.columns is not None, PythonReason.STATEMENT_TYPE)
-        require(read_hints(statement) == Hints(), PythonReason.CLAUSE)
+        require_native_hints(statement, cached.plan)
         self._planning.check_privileges(ctx, cached)
         charset, is_binary = self._results.charset, not isinstance(source, str)
         plan, pinned, sized, links[:] = build_command(

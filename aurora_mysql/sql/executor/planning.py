@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -23,6 +24,7 @@ from aurora_mysql.sql.executor.planning_threads import PlanningThreads
 from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
 from aurora_mysql.sql.parse.column_names import add_sized_columns, list_used_params
 from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
+from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -30,6 +32,7 @@ from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, St
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.dispatch.planners import plan_text
 from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
+from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.select.explain.traditional import scans_table
 from aurora_mysql.sql.statements.transactions import statements
 
@@ -121,6 +124,13 @@ class Planning:
         return cached, params
 
     async def _plan_any_form(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
+        if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):
+            if (planned := await self._try_plan_rows(ctx, statement)) is not None:
+                return planned
+            if statement.rows is not None:
+                (statement,) = await self.split_in_thread(ctx, statement.text)
+        if statement.sample is not None:
+            return await self._plan_any(ctx, statement, ())
         if may_be_foldable(statement):
             fold, chars = partial(try_fold, statement), statement.length
             short = await self._threads.run(ctx, chars, fold) if chars > LONG_SQL_THRESHOLD else fold()
@@ -131,6 +141,21 @@ class Planning:
                     if ctx.kill_query:
                         raise  # for other errors, plan the original statement to get the right message
         return await self._try_plan_padded(ctx, statement) or await self._plan_any(ctx, statement, ())
+
+    async def _try_plan_rows(
+        self, ctx: SessionContext, statement: Statement
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan for one execution of an INSERT of several rows, which runs the plan of their sample."""
+        sample: Statement | None = statement
+        if statement.rows is None and not ctx.programs:
+            read = partial(try_read_token_rows, statement)
+            sample = await self._threads.run(ctx, statement.length, read) if self._is_expensive(statement) else read()
+        if sample is None or sample.rows is None:
+            return None
+        cached, params = await self._plan_any(ctx, sample, ())
+        if (plan := ScannedInsert.try_create(cached.plan, sample.rows, cached.pinned_params)) is None:
+            return None
+        return replace(cached, plan=plan), params
 
     async def _try_plan_padded(
         self, ctx: SessionContext, statement: Statement

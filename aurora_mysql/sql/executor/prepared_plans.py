@@ -11,11 +11,15 @@ from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSourc
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
+from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, nulls_of
+from aurora_mysql.sql.executor.folded_statements import try_make_probe
+from aurora_mysql.sql.executor.hints import read_hints
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, Planning, should_bind_in_thread
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
+from aurora_mysql.sql.parse.insert_rows import has_several_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.statement_kinds import PREPARABLE, Trait, list_keywords
@@ -24,6 +28,7 @@ from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.transactions.statements import is_transaction_control
 
 _REFUSED = list_keywords(Trait.REFUSED_BY_PREPARE)
@@ -67,21 +72,34 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
         raise syntax_error(statement.text, 0)
     prepared = Prepared(source, statement, statement.param_count)
     if statement.type in _PLANNED:
-        probe = statement
-        if statement.param_count:
-            probe = await bind_any(planning, ctx, statement, [1] * statement.param_count)
-        try:
-            cached, values = await planning.plan_any(ctx, probe)
-        except MySQLError as error:
-            if error.errno == 1064 and probe.text != statement.text:
-                await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
-            raise
+        probe, (cached, values) = await _plan_probe(planning, ctx, statement, mode)
         planning.check_privileges(ctx, cached)
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:
             prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
-        prepared.shared = cached.plan.cacheable
+        prepared.shared = cached.plan.cacheable or isinstance(cached.plan, ScannedInsert)
     return prepared
+
+
+async def _plan_probe(
+    planning: Planning, ctx: SessionContext, statement: Statement, mode: SqlMode
+) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]]:
+    """Return the statement with dummy values, and its plan. Statements with lists of any length share that plan."""
+    try:
+        if (probe := try_make_probe(statement, mode)) is not None:
+            return probe, await planning.plan_any(ctx, probe)
+    except MySQLError:
+        if ctx.kill_query:
+            raise  # for other errors, plan the original statement to get the right message
+    probe = (
+        await bind_any(planning, ctx, statement, [1] * statement.param_count) if statement.param_count else statement
+    )
+    try:
+        return probe, await planning.plan_any(ctx, probe)
+    except MySQLError as error:
+        if error.errno == 1064 and probe.text != statement.text:
+            await planning.plan_any(ctx, statement)  # fails too, but quotes no dummy value
+        raise
 
 
 async def bind_any(planning: Planning, ctx: SessionContext, statement: Statement, params: Sequence[Value]) -> Statement:
@@ -98,7 +116,7 @@ async def try_make_entry(
     counter, shape = counter_of(bound.type), make_shape(bound.type, prepared.source)
     if is_transaction_control(bound):
         return KnownStatement(None, bound.type, counter, bound, shape=shape)
-    if bound.type not in PARAMETERIZED_STATEMENTS:
+    if bound.type not in PARAMETERIZED_STATEMENTS or has_several_rows(bound):
         return None
     cached, extracted = await planning.plan_any(ctx, bound)
     if not (cached.plan.cacheable and cached.follows_text):
@@ -106,12 +124,13 @@ async def try_make_entry(
     columns = None
     if cached.headings and cached.plan.columns is not None:
         columns = name_columns(cached.plan.columns, cached.headings, extracted, literal_texts(bound))
-    has_cells = bound.type in ("INSERT", "REPLACE") and parameterize(bound).row_params > 0
+    has_cells = bound.type in ("INSERT", "REPLACE") and parameterize(bound).has_cells
     entry = KnownStatement(
         cached, bound.type, counter, None, nulls_of(extracted), columns,
         warnings=(*find_form_warnings(bound), *cached.hint_warnings),
         shape=shape,
         has_cells=has_cells,
+        hints=read_hints(bound) if bound.hints else None,
     )  # fmt: skip
     return entry if same_values(entry.bind(prepared.values(params)), extracted) else None
 

@@ -11,17 +11,16 @@ from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.hints import read_hints
-from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.result import Batch, EncodedResult, Result
 from aurora_mysql.util.closing_stream import ClosingStream, close
 
 
-def get_time_limit_ms(ctx: SessionContext, keyword: str, statement: Statement | None) -> int:
+def get_time_limit_ms(ctx: SessionContext, keyword: str, hints: Hints | None) -> int:
     """Return the time limit of a query from its hints or from max_execution_time, or 0 if it has none."""
     if keyword not in ("SELECT", "WITH", "("):
         return 0
-    hinted_ms = read_hints(statement).time_limit_ms if statement is not None and statement.hints else None
+    hinted_ms = None if hints is None else hints.time_limit_ms
     limit_ms: int = ctx.variables.get("max_execution_time", 0) if hinted_ms is None else hinted_ms
     return limit_ms
 

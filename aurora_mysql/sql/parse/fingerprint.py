@@ -16,6 +16,8 @@ from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.hints import parse_plan_hints
 from aurora_mysql.sql.parse.rewrites import list_rewrite
 from aurora_mysql.sql.parse.rewrites.lifted_values import HEX_KINDS, find_outer_clause, lift_values, read_negative
+from aurora_mysql.sql.parse.samples import Sample
+from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import Statement, join_with_hints
 from aurora_mysql.sql.result import Value
 
@@ -29,11 +31,10 @@ class Fingerprint:
 
     `params`, `kinds` and `positions` give the literals' values, kinds and indexes in `tokens`.
 
-    For an INSERT with uniform rows, `tokens` has only the first row, and `params` has rows of `row_params`
-    values each. The `tail_params` values of ON DUPLICATE KEY UPDATE follow the first row's.
+    `has_cells` marks an INSERT of one row, whose complete values are parameters of any kind, including NULL.
 
     `rewrites_literals` is True if the tokens make `params` differ from the literals of the text: a minus sign is part
-    of a value, or the order differs. Comparing the values can't show that, because -0 equals 0.
+    of a value. Comparing the values can't show that, because -0 equals 0.
 
     `placeholders` has the number of the ``?`` that a `BoundText` has replaced, by the parameter's index. `hex_params`
     says for the index of each lifted hexadecimal literal whether it had _binary.
@@ -44,21 +45,21 @@ class Fingerprint:
     kinds: list[str]
     tokens: list[str]
     positions: list[int]
-    row_params: int = 0
-    tail_params: int = 0
+    has_cells: bool = False
     rewrites_literals: bool = False
     flags: list[str] = field(default_factory=list)
     row_alias: str = ""
     row_columns: list[str] = field(default_factory=list)
     placeholders: dict[int, int] = field(default_factory=dict)
     hex_params: dict[int, bool] = field(default_factory=dict)
+    sample: Sample | None = None
 
 
 _PRIORITIES = ("LOW_PRIORITY", "DELAYED", "HIGH_PRIORITY")
 
 
 def normalize_insert(statement: Statement) -> Statement:
-    """Rewrite INSERT or REPLACE to the form whose rows can be collapsed: ``INSERT INTO t (columns) VALUES ...``.
+    """Rewrite INSERT or REPLACE to one form: ``INSERT INTO t (columns) VALUES ...``.
 
     REPLACE and IGNORE move to `flags`, which are part of the fingerprint's key.
     """
@@ -98,6 +99,7 @@ def normalize_insert(statement: Statement) -> Statement:
         flags,
         statement.row_alias,
         hints=statement.hints,
+        sample=statement.sample,
     )
 
 
@@ -137,10 +139,10 @@ def _extract_row_alias(statement: Statement) -> None:
 def parameterize(statement: Statement) -> Fingerprint:
     """Extract a statement's literals and return its fingerprint."""
     if statement.type in ("INSERT", "REPLACE"):
-        is_first = statement.rows is not None
+        is_set = any(token[:4].upper() == "SET" for token in statement.tokens[:8])
         statement = normalize_insert(statement)
         _extract_row_alias(statement)
-        fingerprint = _try_collapse_rows(statement, is_first=is_first) or _extract_literals(statement)
+        fingerprint = _try_extract_cells(statement, is_set=is_set) or _extract_literals(statement)
         fingerprint.flags, fingerprint.row_alias = statement.flags, statement.row_alias
         fingerprint.row_columns = statement.row_columns
         fingerprint.key = " ".join((*statement.flags, statement.row_alias, *statement.row_columns, fingerprint.key))
@@ -149,7 +151,7 @@ def parameterize(statement: Statement) -> Fingerprint:
 
 
 def _extract_literals(statement: Statement) -> Fingerprint:
-    if list_rewrite.may_have_lists(statement):
+    if statement.sample is None and list_rewrite.may_have_lists(statement):
         tokens, literals = list_rewrite.collapse_lists(statement, _find_row_clauses(statement))
     else:
         statement = lift_values(statement)
@@ -170,7 +172,10 @@ def _extract_literals(statement: Statement) -> Fingerprint:
         params.append(value)
         positions.append(index)
     key = _make_key(statement, tokens) + (f" {placeholders}" if placeholders else "")
-    return Fingerprint(key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params)
+    key += "" if statement.sample is None else f" {tuple(statement.sample)}"
+    return Fingerprint(
+        key, params, kinds, tokens, positions, placeholders=placeholders, hex_params=hex_params, sample=statement.sample
+    )
 
 
 def _make_key(statement: Statement, tokens: list[str]) -> str:
@@ -223,91 +228,63 @@ def _ends_cell(tokens: Sequence[str], index: int) -> bool:
     return index < len(tokens) and tokens[index] in (",", ")")
 
 
-#: From this many rows on, an INSERT is collapsed even if literals follow its rows. The text cache cannot match such a
-#: statement.
-_COLLAPSE_ROWS_THRESHOLD = 16
+def find_first_row(statement: Statement) -> range | None:
+    """Return the token indexes of an INSERT's first row, unless a literal precedes it. `value` is also a name."""
+    tokens, depth = statement.tokens, 0
+    end = next(iter(statement.literals), len(tokens))
+    candidates = (at for at in range(3, end) if tokens[at] == "(" and tokens[at - 2][:5].upper() not in (".", "INTO"))
+    start = next((at for at in candidates if tokens[at - 1][:7].upper() in ("VALUES", "VALUE")), len(tokens))
+    if any(token[:7].upper() in ("SELECT", "UPDATE") for token in tokens[:start]):
+        return None
+    for at in range(start, len(tokens)):
+        if not (depth := depth + (tokens[at] == "(") - (tokens[at] == ")")):
+            return range(start, at + 1)
+    return None
 
 
-def _find_values_keyword(tokens: Sequence[str]) -> int:
-    """Return the index of the keyword before the rows of a normalized INSERT, or 0. `value` is also a name."""
-    candidates = (at for at in range(3, len(tokens) - 1) if tokens[at + 1] == "(" and tokens[at - 1] != ".")
-    return next((at for at in candidates if tokens[at][:7].upper() in ("VALUES", "VALUE")), 0)
+def _read_cell(statement: Statement, index: int) -> tuple[Value, int] | None:
+    """Return the value and the token count of a literal that is a complete value of a row, or else None."""
+    tokens, literals = statement.tokens, statement.literals
+    if tokens[index] == "-" and literals.get(index + 1, ("s",))[0] in "iIdDf" and _ends_cell(tokens, index + 2):
+        return _negate(literals[index + 1][1]), 2
+    if _ends_cell(tokens, index + 1):
+        if index in literals or tokens[index] in ("NULL", "null"):
+            return literals.get(index, ("", None))[1], 1
+        if negative := read_negative(tokens[index]):
+            return _negate(negative[1]), 1
+    return _binary_literal_at(statement, index)
 
 
-def _try_collapse_rows(statement: Statement, *, is_first: bool = False) -> Fingerprint | None:
-    """Return one fingerprint for ``INSERT ... VALUES (..), (..)`` with any number of rows, or None if they differ.
+def _try_extract_cells(statement: Statement, *, is_set: bool) -> Fingerprint | None:
+    """Return the fingerprint of an INSERT that has one row and no other literals.
 
     Literals of all kinds and NULL are interchangeable as complete values. Within an expression, a literal's kind
-    matters. `is_first` means that the statement holds only the first of many rows.
+    matters. The core doesn't fold ``INSERT ... SET``, so its short values must stay as the text cache finds them.
     """
     tokens, literals = statement.tokens, statement.literals
-    start = _find_values_keyword(tokens)
-    if not start or any(i < start for i in literals):
+    row = None if statement.sample or statement.param_count else find_first_row(statement)
+    if row is None or tokens[row.stop : row.stop + 1] == [","] or max(literals, default=0) >= row.stop:
         return None
-    first: list[str] | None = None
-    params: list[Value] = []
-    index, rows, row_params, has_minus = start + 1, 0, 0, False
-    while index < len(tokens) and tokens[index] == "(":
-        signature: list[str] = []
-        depth, count = 0, len(params)
-        while index < len(tokens):
-            token = tokens[index]
-            literal = literals.get(index)
-            starts_value = depth == 1 and signature[-1] in ("(", ",")
-            is_complete = starts_value and _ends_cell(tokens, index + 1)
-            if literal is not None:
-                if literal[0] == "p":
-                    return None
-                signature.append("?v" if is_complete else "?" + literal[0])
-                params.append(literal[1])
-            elif starts_value and (binary := _binary_literal_at(statement, index)) is not None:
-                signature.append("?v")
-                params.append(binary[0])
-                index += binary[1] - 1
-            elif token == "-" and index + 1 in literals and starts_value and _ends_cell(tokens, index + 2):
-                kind, value = literals[index + 1]
-                if kind not in "iIdDf":
-                    return None
-                signature.append("?v")
-                params.append(_negate(value))
-                index, has_minus = index + 1, True
-            elif is_complete and (negative := read_negative(token)):
-                signature.append("?v")
-                params.append(_negate(negative[1]))
-            elif token in ("NULL", "null"):
-                if not is_complete:
-                    return None
-                signature.append("?v")
-                params.append(None)
-            else:
-                depth += (token == "(") - (token == ")")
-                signature.append(token)
-            index += 1
-            if depth == 0:
-                break
-        if first is None:
-            first, row_params = signature, len(params)
-        elif signature != first or len(params) - count != row_params:
+    normalized, params = tokens[: row.start], list[Value]()
+    index, depth, has_minus = row.start, 0, False
+    while index < row.stop:
+        token, size = tokens[index], 1
+        if depth == 1 and normalized[-1] in ("(", ",") and (cell := _read_cell(statement, index)) is not None:
+            (value, size), token, has_minus = cell, "?v", has_minus or token == "-"
+            if is_set and size > 1 and statement.length <= SLICE_CHARS:
+                return None
+            params.append(value)
+        elif index in literals:
+            token = "?" + literals[index][0]
+            params.append(literals[index][1])
+        elif token in ("NULL", "null"):
             return None
-        rows += 1
-        if index < len(tokens) and tokens[index] == ",":
-            index += 1
-        else:
-            break
-    if first is None or tokens[index - 1] == ",":
-        return None
-    tail = [i for i in range(index, len(tokens)) if i in literals]
-    if tail and (not (is_first or rows >= _COLLAPSE_ROWS_THRESHOLD) or any(literals[i][0] == "p" for i in tail)):
-        return None
-    if rows > 1 and not row_params:
-        return None  # The row count is derived from the number of literals.
-    params[row_params:row_params] = [literals[i][1] for i in tail]
-    trailing = ["?" + literals[i][0] if i in literals else tokens[i] for i in range(index, len(tokens))]
-    normalized = [*tokens[: start + 1], *first, *trailing]
+        normalized.append(token)
+        index, depth = index + size, depth + (token == "(") - (token == ")")
+    normalized += tokens[row.stop :]
     positions = [i for i, token in enumerate(normalized) if token[0] == "?"]
     kinds = [normalized[i][1:] for i in positions]
-    key, is_rewritten = _make_key(statement, normalized), has_minus or bool(tail)
-    return Fingerprint(key, params, kinds, normalized, positions, row_params, len(tail), is_rewritten)
+    return Fingerprint(_make_key(statement, normalized), params, kinds, normalized, positions, bool(params), has_minus)
 
 
 def literal_key(value: Value) -> tuple[type, Any]:

@@ -20,6 +20,7 @@ from aurora_mysql.sql.parse.rewrites.depth_check import check_depth
 from aurora_mysql.sql.parse.rewrites.list_rewrite import CASE_OF_LIST, EACH
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
 from aurora_mysql.sql.parse.rewrites.nested_calls import NESTED
+from aurora_mysql.sql.parse.samples import mark_sample
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS
 from aurora_mysql.sql.parse.tokens.statement import MAX_TOKENS, double_text, split, too_many_tokens
 from aurora_mysql.sql.parse.trees import link_tree, list_nodes
@@ -68,8 +69,7 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
 
     A parameter is pinned if the tree is valid only for its current value, as for a type's length or an alias.
 
-    Every literal node has its real text, and its parameter's index in ``meta["param"]``. A multi-row INSERT has
-    ``meta["params_per_row"]`` and ``meta["tail_params"]``.
+    Every literal node has its real text, and its parameter's index in ``meta["param"]``.
     """
     if len(fingerprint.tokens) > MAX_TOKENS:
         raise too_many_tokens()
@@ -99,6 +99,8 @@ def parse_fingerprint(fingerprint: Fingerprint, text: str) -> ParsedFingerprint:
     if grammar.into is not None:
         _move_into_to_meta(tree, *grammar.into)
     _annotate(tree, fingerprint)
+    if fingerprint.sample is not None:
+        mark_sample(tree, fingerprint.sample, list(literals.values()))
     return tree, grammar.pinned
 
 
@@ -127,9 +129,6 @@ def _annotate(tree: exp.Expression, fingerprint: Fingerprint) -> None:
     if fingerprint.row_alias:
         tree.meta["row_alias"] = fingerprint.row_alias
         tree.meta["row_columns"] = fingerprint.row_columns
-    if fingerprint.row_params:
-        tree.meta["params_per_row"] = fingerprint.row_params
-        tree.meta["tail_params"] = fingerprint.tail_params
 
 
 def _accept_list(node: exp.Expr) -> bool:

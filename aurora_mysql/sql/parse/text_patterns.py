@@ -12,6 +12,8 @@ from aurora_mysql.sql.result import Value
 #: A longer text is cached only if a few long strings make up the rest, and it is at most `MAX_CACHED_CHARS` long.
 LONGEST_CHARS = 4096
 MAX_CACHED_CHARS = 32_768
+#: The event loop runs a longer command in slices, so that it delays no other session.
+MAX_NATIVE_BYTES = 256 << 10
 
 
 class Cut(NamedTuple):

@@ -12,6 +12,7 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
 from aurora_mysql.sql.plan.dependencies import Merged, resolve
 from aurora_mysql.sql.plan.indexes import has_stored_order
+from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, find_repeated_keys
 from aurora_mysql.sql.type_rules import types
 
 #: A condition with more alternatives is only tested, not searched for.
@@ -52,6 +53,8 @@ class Restriction:
     lookup: tree.IndexLookup | None = None
     #: It is one side of `<>`.
     is_inequality: bool = False
+    #: Set if `values` are the forms of the key part with this number.
+    repeated: tuple[RepeatedKeys, int] | None = None
 
     @property
     def is_one_value(self) -> bool:
@@ -170,7 +173,12 @@ class RestrictionFinder:
                     yield from self._list_lookups(column, tree.Comparison(types.BOOL, sides, operator=operator))
                 template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
                 yield from self._apply(template, column, expr.collation)
-        elif isinstance(expr, tree.InList):
+        elif (keys := find_repeated_keys(expr)) is not None:
+            for number, part in enumerate(keys.parts):
+                whole = condition if len(keys.parts) == 1 else None
+                template = Restriction(0, "equal", part.values, condition=whole, repeated=(keys, number))
+                yield from self._apply(template, part.subject, part.collation)
+        elif isinstance(expr, tree.InList) and expr.repetition is None:
             template = Restriction(0, "equal", expr.operands[1:], list_index=expr.list_index, condition=condition)
             yield from self._apply(template, expr.operands[0], expr.collation)
         elif isinstance(expr, tree.InQuery):

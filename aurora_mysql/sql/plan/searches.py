@@ -116,7 +116,10 @@ class Search:
         """True if the search gives a few unique keys."""
         if self.is_one_row or not self.has_unique_keys:
             return self.is_one_row
-        counts = [math.prod([len(one.values) or math.inf for one in each.prefix]) for each in self.ranges]
+        counts = [
+            math.prod([math.inf if one.repeated else len(one.values) or math.inf for one in each.prefix])
+            for each in self.ranges
+        ]
         return sum(counts) <= _MAX_OBVIOUS_KEYS
 
     def list_restrictions(self) -> Iterator[Restriction]:

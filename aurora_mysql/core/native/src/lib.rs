@@ -10,6 +10,7 @@ mod columns;
 mod context;
 mod error;
 mod exec;
+mod folding;
 #[cfg(test)]
 mod fuzz;
 mod geometry;
@@ -18,6 +19,7 @@ mod inline_key;
 mod inverted;
 mod journal;
 mod key;
+mod literal_kinds;
 mod literals;
 mod locks;
 mod msgpack;

@@ -7,12 +7,13 @@
 
 use std::borrow::Cow;
 
-use crate::value::Value;
+use bumpalo::Bump;
+
+use crate::literal_kinds::{SHORT_DECIMAL_DIGITS, classify, format_bound_time, format_hex, strip_sign};
+use crate::value::{Value, is_utf8};
 
 const MAX_INTEGER_DIGITS: usize = 18;
-const MAX_FRACTION_DIGITS: usize = 10;
-/// A decimal with more digits before the point has another kind.
-pub const SHORT_DECIMAL_DIGITS: usize = 10;
+const MAX_FRACTION_DIGITS: usize = 30;
 /// Starts a literal's kind in a key. It never occurs in UTF-8.
 pub const KIND_MARK: u8 = 0xff;
 
@@ -29,13 +30,19 @@ pub struct Query<'a> {
     /// Some literal is not written as its value would be printed, which a column's name may show.
     pub has_unusual_spelling: bool,
     literals: Vec<Literal<'a>>,
+    /// The values of the placeholders that have not been read yet.
+    pub bound: &'a [Value<'a>],
 }
 
 impl<'a> Query<'a> {
     /// Returns `None` for a text that must be tokenized.
     pub fn parse(sql: &'a [u8]) -> Option<Self> {
-        str::from_utf8(sql).ok()?;
-        let mut query = Self { key: Vec::with_capacity(sql.len()), ..Self::default() };
+        Self::parse_bound(sql, &[])
+    }
+
+    /// Splits a text that has a placeholder for each of the `bound` values.
+    pub fn parse_bound(sql: &'a [u8], bound: &'a [Value<'a>]) -> Option<Self> {
+        let mut query = Self { key: Vec::with_capacity(sql.len()), bound, ..Self::default() };
         let mut rest = skip_comments(sql);
         let (first_word, after) = split_while(rest, u8::is_ascii_alphabetic);
         let code = skip_comments(after);
@@ -60,11 +67,23 @@ impl<'a> Query<'a> {
     }
 
     pub fn values(&self) -> Vec<Value<'_>> {
-        let values = self.literals.iter().map(|literal| match literal {
+        self.iter_values().collect()
+    }
+
+    pub fn iter_values(&self) -> impl ExactSizeIterator<Item = Value<'_>> {
+        self.literals.iter().map(|literal| match literal {
             Literal::Plain(value) => *value,
             Literal::Text(text) => Value::Text(text),
-        });
-        values.collect()
+        })
+    }
+
+    /// Returns the values in a form that outlives the query.
+    pub fn copy_values(&self, arena: &'a Bump) -> impl ExactSizeIterator<Item = Value<'a>> {
+        self.literals.iter().map(move |literal| match literal {
+            Literal::Plain(value) => *value,
+            Literal::Text(Cow::Borrowed(text)) => Value::Text(text),
+            Literal::Text(Cow::Owned(text)) => Value::Text(arena.alloc_slice_copy(text)),
+        })
     }
 
     /// Empties the query, and keeps its memory.
@@ -96,11 +115,16 @@ impl<'a> Query<'a> {
                 let is_unsure = inner.starts_with(b"!") && inner.iter().any(|byte| b"'\"`#;?-/".contains(byte));
                 inner.len().checked_add(4).filter(|_| !is_unsure)?
             }
-            [b'-', b'-', 0x80..=0xff, ..] | [b';' | b'?' | b'\\', ..] => return None,
+            [b'-', b'-', 0x80..=0xff, ..] | [b';' | b'\\', ..] => return None,
+            [b'?', ..] => return self.read_placeholder().map(|()| 1),
+            [byte @ (b' ' | b',' | b'(' | b')'), ..] => {
+                self.key.push(*byte);
+                return Some(1);
+            }
             [b'-' | b'#', ..] => measure_comment(text).unwrap_or(1),
             _ => 1,
         };
-        self.key.extend_from_slice(text.get(..length)?);
+        self.key.extend_from_slice(text.get(..length).filter(|token| is_utf8(token))?);
         Some(length)
     }
 
@@ -109,29 +133,58 @@ impl<'a> Query<'a> {
         self.literals.push(literal);
     }
 
-    /// Adds the digits of a hexadecimal literal in a position from which `sql/parse/rewrites/lifted_values.py` takes it.
-    fn try_add_hex(&mut self, digits: &'a [u8]) -> bool {
+    /// Adds the next bound value, as the tokens that `sql/parse/bound_values.py` makes of it.
+    fn read_placeholder(&mut self) -> Option<()> {
+        let value = *self.bound.split_off_first()?;
+        let kind = classify(value)?;
+        match value {
+            Value::Null => {}
+            Value::Bytes(data) => self.try_add_hex(format_hex(data)).then_some(())?,
+            Value::Date(_) | Value::DateTime(_) => {
+                self.add(b'?', Literal::Text(format_bound_time(value)?.into_bytes().into()))
+            }
+            _ => self.add(b'?', Literal::Plain(strip_sign(value))),
+        }
+        self.key.extend(b"?".iter().chain(kind.as_bytes()));
+        Some(())
+    }
+
+    /// Returns the key without the space and the `_binary` at its end.
+    fn strip_introducer(&self) -> &[u8] {
         let before = self.key.trim_ascii_end();
         let introducer = before.split_last_chunk::<7>().filter(|(_, word)| word.eq_ignore_ascii_case(b"_binary"));
-        let before = introducer.map_or(before, |(start, _)| start).trim_ascii_end();
-        let is_lifted = before.last().is_some_and(|byte| b"=<>(,".contains(byte));
+        introducer.map_or(before, |(start, _)| start).trim_ascii_end()
+    }
+
+    /// Adds the digits of a hexadecimal literal in a position from which `sql/parse/rewrites/lifted_values.py` takes it.
+    fn try_add_hex(&mut self, digits: impl Into<Cow<'a, [u8]>>) -> bool {
+        let before = self.strip_introducer();
+        let is_branch = |word: &[u8; 5]| [b" WHEN", b" THEN"].iter().any(|one| word.eq_ignore_ascii_case(*one));
+        let is_lifted =
+            before.last().is_some_and(|byte| b"=<>(,".contains(byte)) || before.last_chunk().is_some_and(is_branch);
         if is_lifted {
             self.has_unusual_spelling = true;
-            self.add(b'x', Literal::Plain(Value::Text(digits)));
+            self.add(b'x', Literal::Text(digits.into()));
         }
         is_lifted
     }
 
     fn read_string(&mut self, text: &'a [u8]) -> Option<usize> {
         let (&quote, (value, after)) = (text.first()?, split_string(text)?);
+        let length = text.len().checked_sub(after.len())?;
+        if !is_utf8(text.get(..length)?) {
+            // The tokenizer makes a hexadecimal literal of such a string, and drops its introducer.
+            self.key.truncate(self.strip_introducer().len());
+            return (quote == b'\'' && self.try_add_hex(format_hex(&value))).then_some(length);
+        }
         self.has_unusual_spelling |= matches!(value, Cow::Owned(_)) || quote == b'"';
         // With ANSI_QUOTES, double quotes enclose a name.
         self.add(if quote == b'"' { b'q' } else { b's' }, Literal::Text(value));
-        text.len().checked_sub(after.len())
+        Some(length)
     }
 
     fn read_number(&mut self, text: &'a [u8]) -> Option<usize> {
-        let (word, _) = split_while(text, continues_name);
+        let word = Some(split_while(text, continues_name).0).filter(|word| is_utf8(word))?;
         let (whole, fraction) = split_while(word, u8::is_ascii_digit);
         let is_fraction = |digits: &[u8]| digits.len() <= MAX_FRACTION_DIGITS && digits.iter().all(u8::is_ascii_digit);
         let literal = match (whole, fraction) {
@@ -144,7 +197,7 @@ impl<'a> Query<'a> {
             }
             (_, []) => parse::<i64>(whole).map(|number| (b'i', Value::Int(number.into()))),
             (_, [b'.', digits @ ..]) if !digits.is_empty() && is_fraction(digits) => {
-                let kind = if whole.len() <= SHORT_DECIMAL_DIGITS { b'd' } else { b'D' };
+                let kind = if whole.len().max(digits.len()) <= SHORT_DECIMAL_DIGITS { b'd' } else { b'D' };
                 (whole.len() <= MAX_INTEGER_DIGITS).then_some((kind, Value::Decimal(word)))
             }
             _ if fraction.iter().any(|byte| byte.eq_ignore_ascii_case(&b'e')) => return self.read_double(text, word),
@@ -229,7 +282,7 @@ pub fn skip_comments(text: &[u8]) -> &[u8] {
 }
 
 /// Returns true if `text` has only comments, space and semicolons.
-fn is_end(mut text: &[u8]) -> bool {
+pub fn is_end(mut text: &[u8]) -> bool {
     loop {
         match skip_comments(text).trim_ascii_start() {
             [b';', rest @ ..] => text = rest,

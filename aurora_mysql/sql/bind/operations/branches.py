@@ -20,12 +20,14 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_unrounded,
 )
 from aurora_mysql.sql.bind.row_forms.nodes import require, share
+from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BranchScale, get_operand, relabel
 from aurora_mysql.sql.bound_tree.operators import BoundCase
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     as_searched,
@@ -116,7 +118,7 @@ def bind_case(binder: Binder, node: exp.Case | exp.If, scope: Scope) -> BoundExp
     t = unify_branches(context, results).as_branch_result()
     e = BoundCase("case", t, [*tested, *results], has_subject=has_subject)
     e.branch_scale = find_branch_scale(t, results, is_shown=True)
-    return binder.add_row_form(e, _make_case)
+    return apply_repetition(binder.add_row_form(e, _make_case), node.meta.get(REPETITION))
 
 
 def _make_case(context: BindContext, e: BoundCase) -> Expr:

@@ -21,6 +21,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.fingerprint import measure_literal
+from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
@@ -45,6 +46,13 @@ def _bind_text(text: str, t: SqlType = types.STRING) -> BoundLiteral:
 
 @binds(exp.Literal)
 def _bind_literal(binder: Binder, node: exp.Literal, _: Scope) -> BoundExpr:
+    e = _bind_value(binder, node)
+    if REPETITION in node.meta and isinstance(value := e.row_form, tree.Parameter):
+        e.row_form = tree.RepeatedParameter(value.type, index=value.index)
+    return e
+
+
+def _bind_value(binder: Binder, node: exp.Literal) -> BoundExpr:
     context, index, text, is_string = binder.context, node.meta.get("param"), node.this, node.is_string
     t = SqlType("string", literal_charset=charset) if (charset := node.meta.get(LITERAL_CHARSET)) else types.STRING
     if index is None:
@@ -75,7 +83,7 @@ def _try_number_parameter(context: BindContext, node: exp.Literal, index: int) -
         user = user.parent
     clause = node.find_ancestor(exp.Where, exp.Join, exp.Query)
     is_plain = isinstance(user, _PLAIN_OPERATIONS) and not isinstance(clause, exp.Query)
-    if context.pinning or not (is_plain or context.is_for_rows_only):
+    if context.pinning or not (is_plain or context.is_for_rows_only or REPETITION in node.meta):
         return None
     t = types.DOUBLE
     if not isinstance(value, float):

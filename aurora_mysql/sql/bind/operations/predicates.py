@@ -24,6 +24,7 @@ from aurora_mysql.sql.bind.row_forms.comparisons import (
 )
 from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double
 from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, require, share
+from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -31,6 +32,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundIn, BoundIs
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
+from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, derive_collated_type
 from aurora_mysql.sql.type_rules.comparisons import (
@@ -145,7 +147,8 @@ def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
     subjects = [binder.bind(item, scope) for item in left or [node.this]]
     bind_list = _bind_value_list if left is None else _bind_row_list
     if not long_lists.is_long_in(context, node):
-        return binder.add_row_form(bind_list(binder, subjects, node.expressions, scope), _make_in)
+        listed = binder.add_row_form(bind_list(binder, subjects, node.expressions, scope), _make_in)
+        return apply_repetition(listed, node.meta.get(REPETITION))
     e = long_lists.try_bind_in(context, node, subjects, scope)
     e = e or bind_list(binder, subjects, long_lists.expand_list(context, node), scope)
     e.row_form = long_lists.make_list_search(context, node, subjects)

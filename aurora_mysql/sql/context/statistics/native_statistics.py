@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import MutableMapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from aurora_mysql.core.types import NativeCounts, NativeRecord, NativeTotals
@@ -30,6 +30,8 @@ class StatementTag(NamedTuple):
     sql: str
     #: The number and the message of each warning about its syntax.
     warnings: Sequence[tuple[int, str]] = ()
+    #: The statement serves texts with other digests. The text of a prepared one follows its parameters.
+    is_folded: bool = False
 
 
 def expand_record(native: NativeRecord, errno: int = 0) -> StatementRecord:
@@ -39,6 +41,10 @@ def expand_record(native: NativeRecord, errno: int = 0) -> StatementRecord:
     source = native.source
     command, sql, params = ("Query", source, ()) if isinstance(source, str) else ("Execute", tag.sql, source)
     shape, engine, privileges, scans_table = tag.facts
+    if tag.is_folded:
+        shape = replace(shape)
+        if command == "Execute":
+            sql, params = params[-1].decode(errors="surrogatepass"), params[:-1]
     return StatementRecord(
         *client, command, sql, params, shape, time.time() - native.age_s, native.latency_s, native.lock_wait_s,
         native.rows_sent, 0 if errno else native.rows_affected, 0, errno, len(tag.warnings), engine, 0, privileges,

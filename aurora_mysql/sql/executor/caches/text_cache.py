@@ -14,6 +14,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.sql.context.statement_record import ROW_STORE, StatementFacts, StatementShape, uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CacheBudget, CachedPlan, GenerationalCache
 from aurora_mysql.sql.executor.caches.invalidation import ANY_OBJECT
+from aurora_mysql.sql.executor.hints import Hints
 from aurora_mysql.sql.parse.bound_values import to_literals
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.portability.window import FormWarning
@@ -49,6 +50,7 @@ class KnownStatement:
     columns: list[ResultColumn] | None = None
     warnings: tuple[FormWarning, ...] = field(default=(), kw_only=True)
     shape: StatementShape = field(kw_only=True)
+    hints: Hints | None = field(default=None, kw_only=True)
     #: See :func:`aurora_mysql.sql.parse.bound_values.to_literals`.
     has_cells: bool = field(default=False, kw_only=True)
     #: The positions of the literals of a text that are hexadecimal cells of an INSERT, whose plan takes their bytes.

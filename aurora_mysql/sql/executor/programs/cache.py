@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.autocommit import run_plan
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
-from aurora_mysql.sql.executor.native_statements import ResultFormat
+from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.executor.programs.steps import StepCompiler
 from aurora_mysql.sql.lower.rows.assembler import describe_zone

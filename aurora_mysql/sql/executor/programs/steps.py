@@ -12,9 +12,8 @@ from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.core.types import ProgramStep, StepPart
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
-from aurora_mysql.sql.executor.command_output import describe_output
+from aurora_mysql.sql.executor.command_output import ResultFormat, describe_output
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, wrap_program
-from aurora_mysql.sql.executor.native_statements import ResultFormat
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns

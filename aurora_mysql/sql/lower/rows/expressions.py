@@ -20,6 +20,7 @@ from aurora_mysql.sql.context.statement_values import Now
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
 from aurora_mysql.sql.lower.rows.assembler import Assembler, Buffer, Label, Register
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, TableUse
+from aurora_mysql.sql.lower.rows.repetitions import RepetitionCompiler, RepetitionState
 from aurora_mysql.sql.lower.rows.single_node import lower_single_node
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -71,8 +72,13 @@ class ExpressionCompiler(ABC):
         self.locks: Mapping[tree.TableSource, Lock] | None = None
         self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
+        self._repetition_state = RepetitionState()
         #: The instructions that are being emitted may run more than once.
         self.is_repeated = False
+
+    @property
+    def repetitions(self) -> RepetitionCompiler:
+        return RepetitionCompiler(self, self._repetition_state)
 
     @abstractmethod
     def emit_query(self, query: Query, consume: Consumer, *, wanted: int | None = None) -> None:
@@ -219,13 +225,15 @@ class ExpressionCompiler(ABC):
         with code.once():
             buffer = code.make_buffer()
             if self.has_packed_lists:
-                code.emit("Unpack", buffer, index)
+                code.emit("Unpack", buffer, index, 1)
             else:
                 code.needs_python = True
                 code.emit("Load", buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), [])
         return buffer
 
     def _compile_in_list(self, expr: tree.InList) -> Register:
+        if expr.repetition is not None:
+            return self.repetitions.compile_test(expr, expr.repetition)
         code, (first, *items) = self.code, expr.operands
         subject = self._compile_key(first, expr.collation)
         kinds = {"int" if one.type.integral else one.type.kind for one in expr.operands}
@@ -355,6 +363,9 @@ _HANDLERS: dict[type, Callable[[ExpressionCompiler, Any], Register]] = {
     tree.Comparison: ExpressionCompiler._compile_comparison,
     tree.InList: ExpressionCompiler._compile_in_list,
     tree.Case: ExpressionCompiler._compile_case,
+    tree.RepeatedOr: lambda compiler, expr: compiler.repetitions.compile_test(expr, expr.repetition),
+    tree.RepeatedCase: lambda compiler, expr: compiler.repetitions.compile_case(expr),
+    tree.RepeatedParameter: lambda compiler, expr: compiler.repetitions.get_literal(expr.index),
     tree.Coalesce: ExpressionCompiler._compile_coalesce,
     tree.Let: ExpressionCompiler._compile_let,
     tree.Exists: ExpressionCompiler._compile_exists,

@@ -72,7 +72,8 @@ class LoopCompiler:
     def compile_searches(self, source: TableSource, searches: Sequence[Search], wanted: Register | None) -> list[Data]:
         """Compile searches, whose values become known, so that each is computed once."""
         compiler = self._compiler
-        for value in [value for search in searches for one in search.list_restrictions() for value in one.values]:
+        restrictions = [one for search in searches for one in search.list_restrictions() if not one.repeated]
+        for value in [value for one in restrictions for value in one.values]:
             compiler.known[value] = compiler.compile(value)
         return [compile_search(compiler, source, one, wanted, len(self._registers.get(source, ()))) for one in searches]
 

@@ -45,6 +45,9 @@ def describe_index(code: Assembler, table: Table, number: int, positions: tuple[
 
 def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> Data:
     code = compiler.code
+    if restriction.repeated is not None:
+        keys, number = restriction.repeated
+        return {"Column": (compiler.repetitions.list_values(keys), number)}
     if restriction.list_index is not None:
         return {"Buffer": compiler.load_list(restriction.list_index)}
     if restriction.query is not None:

@@ -17,7 +17,7 @@ from aurora_mysql.sql.result import Value
 HEX_KINDS = ("x", "X")
 _HEX = re.compile(r"[xX]'([0-9A-Fa-f]*)'|0x([0-9A-Fa-f]+)")
 #: Longer literals are left to the code that avoids copying them.
-_MAX_HEX_CHARS = 8195
+_MAX_HEX_CHARS = 65_539
 
 
 def read_negative(token: str) -> tuple[str, Value] | None:
@@ -38,7 +38,7 @@ def lift_values(statement: Statement) -> Statement:
             rewriter.replace(at, at + 1, ("-", negative))
         elif match := _HEX.fullmatch(tokens[at]):
             first = at - (tokens[at - 1][:8].lower() == "_binary")
-            if tokens[first - 1][-1] in "=<>(,":
+            if tokens[first - 1][-1] in "=<>(," or tokens[first - 1][:5].upper() in ("WHEN", "THEN"):
                 literal = (HEX_KINDS[first < at], match[1] or match[2] or "")
                 rewriter.replace(first, at + 1, ("UNHEX", "(", literal, ")"))
     lifted, literals = rewriter.finish()

@@ -15,6 +15,7 @@ from decimal import Decimal
 
 from aurora_mysql.core._native import TextRows
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
 from aurora_mysql.sql.parse.tokens.lexer import parse_double, parse_integer, syntax_error, unescape
 from aurora_mysql.sql.parse.tokens.literal_lists import try_read_list
@@ -68,7 +69,8 @@ class Statement:
         type: the first word in upper case, such as SELECT.
         bound_positions: the indexes of the tokens that replaced a ``?``.
         numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
-        rows: the literals of all rows of a large INSERT, whose `tokens` have only the first row.
+        sample: set if `tokens` have only one row, item or branch of each form.
+        rows: the cells of all rows of such an INSERT.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
     """
 
@@ -82,6 +84,7 @@ class Statement:
     row_columns: list[str] = field(default_factory=list)
     bound_positions: frozenset[int] = frozenset()
     rows: TextRows | None = None
+    sample: Sample | None = field(default=None, kw_only=True)
     hints: tuple[tuple[int, str], ...] = ()
     numeric_placeholders: frozenset[int] = frozenset()
 

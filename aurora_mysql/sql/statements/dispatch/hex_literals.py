@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS
 from aurora_mysql.sql.context.plan import PlanContext
+from aurora_mysql.sql.parse.parentheses import row_items
 
 _BINARY_TYPES = frozenset(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"))
 
@@ -19,13 +21,28 @@ def restore_hex_literals(tree: exp.Expression, indexes: Mapping[int, bool], plan
     for literal in [node for node in tree.find_all(exp.Literal) if node.meta.get("param") in indexes]:
         call = literal.parent
         assert call is not None and call.parent is not None
-        other = call.parent.this if type(call.parent) in COMPARISONS or isinstance(call.parent, exp.In) else None
-        if not isinstance(other, exp.Column) or other.name.lower() not in names:
+        other = _find_counterpart(call)
+        if not isinstance(other, exp.Column | exp.Identifier) or other.name.lower() not in names:
             plan_ctx.pinned_params.add(literal.meta["param"])
             restored = exp.HexString(this=literal.this)
             call.replace(
                 exp.Introducer(this="_binary", expression=restored) if indexes[literal.meta["param"]] else restored
             )
+
+
+def _find_counterpart(value: exp.Expr) -> exp.Expr | None:
+    """Return what a value is compared with or assigned to, also from within a row or a branch of CASE."""
+    user: Any = value.parent
+    if isinstance(user, exp.If) and isinstance(case := user.parent, exp.Case):
+        is_assigned = case.parent is not None and isinstance(case.parent.parent, exp.Update)
+        return case.this if value is user.this else _find_counterpart(case) if is_assigned else None
+    if isinstance(user, exp.Tuple) and isinstance(rows := user.parent, exp.In | exp.Values):
+        inserted = rows.parent.this.expressions if isinstance(rows.parent, exp.Insert) else ()
+        pairs = zip(
+            row_items(rows.this) or () if isinstance(rows, exp.In) else inserted, user.expressions, strict=False
+        )
+        return next((subject for subject, item in pairs if item is value), None)
+    return user.this if type(user) in COMPARISONS or isinstance(user, exp.In) else None
 
 
 def _list_binary_names(tree: exp.Expression, plan_ctx: PlanContext) -> set[str]:

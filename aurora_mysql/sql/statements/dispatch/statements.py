@@ -35,7 +35,7 @@ from aurora_mysql.sql.statements.dispatch.session_rewrites import (
 from aurora_mysql.sql.statements.dml.delete import plan_delete
 from aurora_mysql.sql.statements.dml.files.outfile import is_export, plan_export
 from aurora_mysql.sql.statements.dml.insert import plan_insert
-from aurora_mysql.sql.statements.dml.literal_bytes import mark_literal_charset, wrap_insert
+from aurora_mysql.sql.statements.dml.literal_bytes import mark_literal_charset, set_insert_codecs
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.table_aliases import make_aliases_distinct
 from aurora_mysql.sql.statements.dml.target_check import check_safe_update, refuse_read_target
@@ -100,7 +100,9 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
         planner = {"insert": plan_insert, "update": plan_update, "delete": plan_delete}[name]
         plan = planner(tree, plan_ctx)
         add_view_checks(plan, views, plan_ctx)
-        return wrap_insert(plan, plan_ctx.settings.character_set_connection) if plan_ctx.has_non_utf8_literals else plan
+        if plan_ctx.has_non_utf8_literals:
+            set_insert_codecs(plan, plan_ctx.settings.character_set_connection)
+        return plan
     if statement.type not in QUERY_TYPES:
         raise mysql_error(1064, statement.text[:80], 1)
     apply_select_limit(tree, plan_ctx)

@@ -10,34 +10,30 @@ from typing import Any, Protocol, runtime_checkable
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Column, Table
-from aurora_mysql.core._native import RowSpool, TextRows
+from aurora_mysql.core._native import RowSpool
 from aurora_mysql.engine.transaction.locking import queue_for_table
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.transaction.write_input import BATCH_ROWS, WriteInput, collect_rows, read_batches
+from aurora_mysql.engine.transaction.write_input import WriteInput, collect_rows, read_batches
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.clauses.from_clause import partition_condition, resolve_table
 from aurora_mysql.sql.bind.written_columns import bind_inserted_columns, bind_written_column
 from aurora_mysql.sql.bound_tree.tree import Run
-from aurora_mysql.sql.context.plan import Plan, PlanContext, make_runtime_context
+from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parentheses import unwrap
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, ResultSet, Value
+from aurora_mysql.sql.parse.samples import SAMPLE, Sample
+from aurora_mysql.sql.result import Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.statements.dml.on_duplicate import ProposedRow
-from aurora_mysql.sql.statements.dml.values_expressions import ValuesEvaluator, uses_only_literals
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression
-from aurora_mysql.sql.statements.row_writer.literal_rows import LiteralRows
 from aurora_mysql.sql.statements.row_writer.plan import Assignment, WritePlan
 from aurora_mysql.sql.statements.row_writer.requests import MANY_ROWS
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, build_generated_error
 from aurora_mysql.sql.statements.select.planner import plan_select
 from aurora_mysql.sql.type_rules.result_coercion import convert_rows, find_converters
-
-#: When a batch contains a row with a warning or an error, its size is divided by this factor, down to this minimum.
-_BATCH_DIVISOR, MIN_BATCH_ROWS = 8, 100
 
 
 def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
@@ -74,7 +70,7 @@ def plan_insert(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
             if len(row) != len(plan.targets):
                 raise mysql_error(1136, number)
         rows = [[_adapt_to_column(*pair) for pair in zip(row, plan.targets, strict=True)] for row in rows]
-        plan.params_per_row, plan.tail_params = ast.meta.get("params_per_row", 0), ast.meta.get("tail_params", 0)
+        plan.sample = ast.meta.get(SAMPLE)
         plan.rows = [[_compile_value(node, table, plan_ctx) for node in row] for row in rows]
         if plan.writer.generated:
             plan.drop_generated_values()
@@ -128,10 +124,6 @@ def _compile_assignment(
     return Assignment(table.position[column.name.lower()], expression)
 
 
-#: About this much of a VALUES list is encoded at a time.
-_BATCH_BYTES = 4 << 20
-
-
 @runtime_checkable
 class SpoolingQuery(Protocol):
     """A query plan that can return a large result without a Python object for each value."""
@@ -165,8 +157,10 @@ class InsertPlan:
         self.targets = columns
         self.replace, self.ignore = replace, ignore
         self.rows: list[list[Any]] = []
-        #: Number of literals per row, and in ON DUPLICATE KEY UPDATE; the latter follow the first row's.
-        self.params_per_row = self.tail_params = 0
+        #: Set if `rows` stand for those of `ScannedInsert` or of a folded statement.
+        self.sample: Sample | None = None
+        #: The codec of the client's strings for binary columns, unless it is UTF-8, by their parameter indexes.
+        self.codecs: dict[int, str] = {}
         self.query: Plan | None = None
         self.reads_own_table = False
         self.update: list[Assignment] | None = None
@@ -192,6 +186,7 @@ class InsertPlan:
                 Assignment(self.table.position[c.name.lower()], partial(_warn_of_generated, c, self.table))
                 for c in columns
             ]
+        choices_start = self.sample.row_literals if self.sample is not None and len(rows) > 1 else None
         # The values of a query that follow those of the columns are for ON DUPLICATE KEY UPDATE.
         return WritePlan(
             self.writer,
@@ -202,43 +197,43 @@ class InsertPlan:
             self.ignore,
             start=len(self.targets),
             inserts=True,
+            choices_start=choices_start,
         )
 
-    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
-        assert tx is not None
+    @property
+    def takes_rows(self) -> bool:
+        """True if the plan serves all rows that its sample stands for."""
+        has_rows = self.sample is not None and self.sample.row_count == len(self.rows) > 0
+        return has_rows and not (len(self.rows) > 1 and any(self.explicit_generated))
+
+    async def begin(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], row_count: int) -> RowInserter:
+        """Return the inserter for one execution. `row_count` is 0 for the rows of a query."""
         if any(self.explicit_generated) and ctx.settings.strict:
             self.writer.refuse_generated(next(c for columns in self.explicit_generated for c in columns))
         await tx.use_table(self.table)
         ctx.id_from_function = 0
-        one_row, row_params = self.params_per_row + self.tail_params, params
-        several = self.query is not None or len(self.rows) > 1 or len(params) > one_row > 0
-        if self.tail_params:
-            row_params, params = params[:one_row], [*params[: self.params_per_row], *params[one_row:]]
-        inserter = RowInserter(self.target, ctx, tx, row_params, several=several)
+        return RowInserter(self.target, ctx, tx, params, several=row_count != 1)
+
+    def encode_strings(self, literals: Sequence[Value]) -> Sequence[Value]:
+        """Replace the strings for binary columns with the bytes that the client sent."""
+        if not (codecs := self.codecs):
+            return literals
+        pairs = enumerate(literals)
+        return [
+            one.encode(codecs[at], "replace") if at in codecs and isinstance(one, str) else one for at, one in pairs
+        ]
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        assert tx is not None and self.sample is None
+        inserter = await self.begin(ctx, tx, params, len(self.rows))
         if self.query is not None:
             async with queue_for_table(tx, self.table) if self.reads_own_table else nullcontext():
                 await self._insert_select(inserter, params)
             if self.update is not None or self.writer.triggers:
                 inserter.native.set_counts(inserter.counts._replace(last_id=0))  # MySQL then reports only generated ids
         else:
-            await self._insert_values(inserter, params)
-        return inserter.build_result()
-
-    def takes_literals(self, rows: TextRows) -> bool:
-        """Return whether `rows`, from whose first the plan was made, have just a literal for each target."""
-        is_plain = self.query is None and not rows.has_expressions and not any(self.explicit_generated)
-        return is_plain and rows.width == len(self.targets)
-
-    async def run_literals(self, ctx: SessionContext, tx: Transaction, rows: TextRows, params: Sequence[Value]) -> Ok:
-        """Insert rows that the plan :meth:`takes_literals` of. `params` are those of the statement with one row."""
-        await tx.use_table(self.table)
-        ctx.id_from_function = 0
-        inserter = RowInserter(self.target, ctx, tx, params, several=len(rows) > 1)
-        inserter.compile_for_literals()
-        inserter.expect_rows(len(rows))
-        step = min(len(rows) * _BATCH_BYTES // rows.size_bytes + 1, BATCH_ROWS)
-        for start in range(0, len(rows), step):
-            await inserter.insert_rows(LiteralRows(rows, range(len(rows))[start : start + step]))
+            inserter.expect_rows(len(self.rows))
+            await inserter.insert_values([self.encode_strings(params)])
         return inserter.build_result()
 
     async def _insert_select(self, inserter: RowInserter, params: Sequence[Value]) -> None:
@@ -250,46 +245,6 @@ class InsertPlan:
             inserter.compile_for_literals()
         async for batch in read_batches(rows):
             await inserter.insert_rows(convert_rows(batch, adapt))
-
-    async def _insert_values(self, inserter: RowInserter, params: Sequence[Value]) -> None:
-        step = self.params_per_row
-        # The fingerprint omits the row count, so derive it from the number of literals.
-        count = len(params) // step if step else 1
-        inserter.expect_rows(len(self.rows) * count)
-        only_literals = all(type(source) is int for source in self.rows[0])
-        can_vectorize = count > 1 and not self.writer.triggers and not any(self.explicit_generated)
-        if (
-            not step
-            or count == 1
-            or len(self.rows) > 1
-            or not (only_literals or (can_vectorize and uses_only_literals(self.rows[0])))
-        ):
-            await self._insert_values_by_row(inserter, params, range(count))
-            return
-        evaluator = ValuesEvaluator(self.rows[0], params, step, make_runtime_context(self.services, inserter.ctx))
-        first, size = 0, count
-        while first < count:
-            rows = range(first, min(first + size, count))
-            columns = await evaluator.evaluate(rows, inserter.ctx, inserter.tx)
-            if columns is None and len(rows) > MIN_BATCH_ROWS:
-                size = max(len(rows) // _BATCH_DIVISOR, MIN_BATCH_ROWS)  # limit how many rows one bad row slows down
-                continue
-            if columns is None:
-                await self._insert_values_by_row(inserter, params, rows)
-            else:
-                for start in range(0, len(rows), BATCH_ROWS):
-                    batch = [values[start : start + BATCH_ROWS] for values in columns]
-                    await inserter.insert_rows(list(zip(*batch, strict=True)))
-            first = rows.stop
-
-    async def _insert_values_by_row(self, inserter: RowInserter, params: Sequence[Value], numbers: range) -> None:
-        """Insert the VALUES rows one by one, so that each row's expressions see the rows before it."""
-        if not (step := self.params_per_row):
-            await inserter.insert_values([params])
-        for start in range(0, len(numbers) if step else 0, BATCH_ROWS):
-            await inserter.insert_values(
-                [params[at * step : (at + 1) * step] for at in numbers[start : start + BATCH_ROWS]]
-            )
 
 
 async def _warn_of_generated(column: Column, table: Table, given: Row, row: Row, run: Run) -> None:

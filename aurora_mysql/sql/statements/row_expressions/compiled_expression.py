@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import compute_now
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_function
+from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.parse.typed_literals import VARIABLE_PARAMETER
 from aurora_mysql.sql.result import Value
@@ -82,6 +83,7 @@ def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanCon
     literals = tuple(sorted({part.meta["param"] for part in nodes if "param" in part.meta}))
     literals += tuple(part.meta[VARIABLE_PARAMETER][0] for part in nodes if VARIABLE_PARAMETER in part.meta)
     has_list = any(isinstance(plan_ctx.params[at], tuple) for at in literals)
+    has_list |= any(REPETITION in part.meta for part in nodes)  # a query sorts the units once for all rows
     is_allowed = plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
     if has_list or not is_allowed or any(isinstance(part, exp.Query | exp.Parameter) for part in nodes):
         return None

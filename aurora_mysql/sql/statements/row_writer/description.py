@@ -243,9 +243,11 @@ def describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
         storage = {"Text": {**limits, "trims": name == "char"}}
     elif name in _BINARY_TYPES:
         storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
-    elif name == "enum":
+    elif name == "year":
+        storage = {"Int": {"min": 1901, "max": 2155}}
+    elif name in ("enum", "set"):
         # A member may have bytes that are not UTF-8.
-        storage = {"Enum": [one for one in declared.values if one.encode(errors="replace").decode() == one]}
+        storage = {name.title(): [one for one in declared.values if one.encode(errors="replace").decode() == one]}
     elif name == "time":
         storage = {"Time": scale}
     elif name == "bit":

@@ -50,6 +50,7 @@ class WritePlan:
         targets: the columns for which an input row of INSERT has values.
         view_checks: the name of each view, and where an input row says whether the changed row stays in it.
         inserts: the plan is that of MySQL's INSERT, REPLACE or LOAD DATA.
+        choices_start: set if `new_rows` are alternatives. From here on, an input row chooses one for each target.
     """
 
     writer: TableWriter
@@ -66,6 +67,7 @@ class WritePlan:
     uses_sequence: bool = False
     has_documents: bool = False
     inserts: bool = False
+    choices_start: int | None = None
     _native_plans: dict[TableDescription, _native.WritePlan] = field(default_factory=dict, init=False)
 
     def __post_init__(self) -> None:
@@ -90,6 +92,12 @@ class WritePlan:
     @cached_property
     def functions(self) -> list[FunctionSite]:
         return [site for expression in self.list_expressions() for site in expression.functions]
+
+    def _merge_choices(self, rows: list[list[Data]]) -> list[list[Data]]:
+        if self.choices_start is None:
+            return rows
+        columns = enumerate(zip(*rows, strict=True), self.choices_start)
+        return [[{**options[0], "source": {"OneOf": (at, options)}} for at, options in columns]]
 
     def get_native(self, description: TableDescription, ctx: SessionContext) -> _native.WritePlan:
         """Return the plan for any literals. Python computes the values whose programs depend on the literals."""
@@ -120,7 +128,7 @@ class WritePlan:
         rules = {
             "assignments": None if self.assignments is None else [next(calls) for _ in self.assignments],
             "given": [next(calls) for _ in self.targets],
-            "new_rows": [[next(calls) for _ in row] for row in self.new_rows],
+            "new_rows": self._merge_choices([[next(calls) for _ in row] for row in self.new_rows]),
             "omitted": sorted(set(range(len(self.writer.columns))).difference(self.positions)),
             "is_replace": self.replace,
             "zero_generates_id": ctx.settings.zero_generates_id,

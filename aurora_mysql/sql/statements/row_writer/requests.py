@@ -118,7 +118,7 @@ class RowWriter:
 
     def compile_for_literals(self) -> None:
         """Let the core compute the assignments whose programs depend on `params`. This must precede all other calls."""
-        if self.plan.assignments:
+        if any(one.pinned or one.sized for one in self.plan.list_expressions()):
             description = describe_table(self.writer, self.ctx)
             self.native = self._create_native(self.plan.build_native(description, self.ctx, self.params))
 

@@ -51,20 +51,23 @@ class RowInserter(RowWriter):
         if table.key_index is None and row_count < MIN_ROWS and (stored := engine.row_store.table(table.id)):
             await engine.row_store.load(stored, self.tx.ctx)
 
-    async def insert_values(self, literals: Sequence[Sequence[Value]]) -> None:
+    async def insert_values(self, literals: Inputs) -> None:
         """Insert the plan's `new_rows` once for each list of literals."""
         await self.prepare(len(literals) * len(self.plan.new_rows))
+        await self._try_lock_table(literals)
         await self.run("insert_values", literals)
 
     async def insert_rows(self, inputs: Inputs) -> None:
         """Insert rows that have a value or DEFAULT for each of the plan's `targets`."""
         await self.prepare(len(inputs))
-        if len(inputs) >= MIN_ROWS and not self.writer.table.temporary:
-            await self._try_lock_table(max(self._input_count + len(inputs), self._expected_rows))
+        await self._try_lock_table(inputs)
         await self.run("insert", inputs)
 
-    async def _try_lock_table(self, row_count: int) -> None:
+    async def _try_lock_table(self, inputs: Inputs) -> None:
         """Lock the table in place of many rows. Upserts often run side by side, so only large and brief ones do."""
+        if len(inputs) < MIN_ROWS or self.writer.table.temporary:
+            return
+        row_count = max(self._input_count + len(inputs), self._expected_rows)
         if self.plan.replace or self.plan.assignments is not None:
             should_lock = self.tx.autocommit and row_count > max(TABLE_LOCK_ROWS)
         else:

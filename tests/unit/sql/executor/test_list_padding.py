@@ -28,6 +28,7 @@ def fill(template: str, length: int) -> str:
 def test_growing_list_is_planned_a_few_times(server: LocalServer) -> None:
     plans = server.services.run_inner.planning._plans
     with server.connect() as connection:
+        query(connection, "CREATE TEMPORARY TABLE keeps_python (id INT)")
         misses = plans.misses
         for length in range(1, 33):
             rows = query(connection, fill("SELECT id FROM t WHERE id IN ({numbers}) LIMIT 30", length))

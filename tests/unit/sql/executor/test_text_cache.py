@@ -53,8 +53,9 @@ def test_literal_kinds_have_different_keys(one: str, other: str) -> None:
     assert first is not None and second is not None and first[0] != second[0]
 
 
-def test_invalid_utf8_with_escapes_is_not_cached() -> None:
-    assert cut("INSERT INTO t VALUES ('\udcff\\0')") is None
+def test_invalid_utf8_with_escapes_is_a_hexadecimal_literal() -> None:
+    assert cut("INSERT INTO t VALUES ('\udcff\\0')") == cut("INSERT INTO t VALUES (x'ff00')")
+    assert cut("INSERT INTO t VALUES ('\udcc3\udca9')") is None  # the client's bytes only look like UTF-8
 
 
 def test_bound_decimal_without_fraction_stays_decimal() -> None:
@@ -77,7 +78,7 @@ def test_bound_decimal_without_fraction_stays_decimal() -> None:
         ("-8", [8]),
         ("9223372036854775808", []),
         ("123456789012345678", [123456789012345678]),
-        ("1.12345678901", []),
+        ("1." + "1" * 31, []),
         ("1.5.2", []),
         ("1e5", [1e5]),
         ("'it''s'", ["it's"]),

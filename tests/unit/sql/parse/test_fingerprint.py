@@ -39,25 +39,24 @@ def test_literals_are_extracted(sql: str, params: list[Any]) -> None:
         ("SELECT  1", "SELECT 2 -- x", True),
         ("SELECT 1", "SELECT '1'", False),
         ("SELECT 1", "SELECT 99999999999999999999", False),
-        ("INSERT INTO t VALUES (1,'a')", "INSERT INTO t VALUES (2,NULL),(-3,'b'),(4.5,'c')", True),
+        ("INSERT INTO t VALUES (1,'a')", "INSERT INTO t VALUES (-4.5,NULL)", True),
         ("INSERT INTO t VALUES (1,'a')", "INSERT INTO t VALUES (1,now())", False),
-        ("INSERT INTO t VALUES (x'01')", "INSERT INTO t VALUES (x'02'), (NULL), (_binary'b')", True),
+        ("INSERT INTO t VALUES (x'01')", "INSERT INTO t VALUES (_binary'b')", True),
         ("SELECT 1.5", "SELECT 1234567890.0123456789", True),
         ("SELECT 1.5", "SELECT 12345678901.5", False),
         ("SELECT 1.5", "SELECT 1.50000000000", False),
-        ("INSERT INTO d.t (a) VALUES (1)", "INSERT INTO d.t(a) VALUES (2), (3)", True),
+        ("INSERT INTO d.t (a) VALUES (1)", "INSERT INTO d.t(a) VALUES (2)", True),
     ],
 )
 def test_fingerprint_equality(one: str, other: str, same: bool) -> None:
     assert (parameterize(split(one)[0]).key == parameterize(split(other)[0]).key) is same
 
 
-def test_uniform_insert_rows_collapse() -> None:
-    statement = split("INSERT INTO t (a, b) VALUES (1, 'x'), (-2, NULL) ON DUPLICATE KEY UPDATE a = VALUES(a)")[0]
+def test_cells_of_a_row_are_parameters() -> None:
+    statement = split("INSERT INTO t (a, b) VALUES (-2, NULL) ON DUPLICATE KEY UPDATE a = VALUES(a)")[0]
     shape = parameterize(statement)
-    assert (shape.row_params, shape.params) == (2, [1, "x", -2, None])
+    assert (shape.has_cells, shape.params) == (True, [-2, None])
     tree, fixed = parse_fingerprint(shape, statement.text)
-    assert tree.meta["params_per_row"] == 2
     literals = [node.meta["param"] for node in tree.find_all(exp.Literal)]
     assert literals == [0, 1] and not fixed
 

@@ -1,13 +1,15 @@
 //! Row buffers, which hold results, sorted rows, groups and the keys of DISTINCT.
 
+use std::cmp::Ordering;
+
 use foldhash::HashMap;
 
-use super::compare::{ascending, encode_key, sort};
+use super::compare::{ascending, compare, encode_key, sort};
 use super::grouping::Accumulator;
 use super::machine::{Cursor, State};
 use super::plan::{BufferId, CursorId, Register};
 use super::{BYTES_PER_WORK, Row};
-use crate::context::{Attempt, Declined};
+use crate::context::{Attempt, Declined, require};
 use crate::value::Value;
 
 /// The work of encoding a key, and of hashing or sorting it.
@@ -21,6 +23,8 @@ pub struct Buffer<'a> {
     /// The aggregates of all groups, and the position of the selected group's first one.
     pub accumulators: Vec<Accumulator<'a>>,
     pub selected: usize,
+    /// Once `find` has sorted the rows, the number of those without NULL in their key. They come first.
+    pub complete_keys: Option<usize>,
 }
 
 impl<'a> State<'a> {
@@ -58,9 +62,60 @@ impl<'a> State<'a> {
         Ok(Value::Int(count as i128))
     }
 
+    /// Runs `Instruction::Find`.
+    pub fn find(&mut self, buffer: BufferId, key: &[Register], others: &[Register]) -> Attempt<Value<'a>> {
+        let key = self.collect(key);
+        let complete = self.buffers[buffer].complete_keys.map_or_else(|| self.sort_by_key(buffer, key.len()), Ok)?;
+        let (rows, mut is_comparable) = (&self.buffers[buffer].rows, true);
+        let mut compare_with_key = |row: Row| {
+            let ordering = compare_known(row, key);
+            is_comparable &= ordering.is_some();
+            ordering.unwrap_or(Ordering::Less)
+        };
+        let (sorted, unsure) = rows.split_at(if key.iter().any(Value::is_null) { 0 } else { complete });
+        let first = sorted.get(sorted.partition_point(|row| compare_with_key(row).is_lt()));
+        self.work += KEY_WORK + key.iter().map(Value::count_bytes).sum::<usize>() / BYTES_PER_WORK;
+        let result = if let Some(row) = first.filter(|row| compare_with_key(row).is_eq()) {
+            others.iter().zip(&row[key.len()..]).for_each(|(&at, value)| self.registers[at] = *value);
+            Value::Int(1)
+        } else {
+            let undecided = unsure.iter().position(|row| compare_with_key(row).is_eq());
+            self.work += undecided.unwrap_or(unsure.len());
+            undecided.map_or(Value::Int(0), |_| Value::Null)
+        };
+        is_comparable.then_some(result).ok_or(Declined::Value)
+    }
+
+    /// Sorts a buffer stably by its first columns, and returns `complete_keys`.
+    fn sort_by_key(&mut self, buffer: BufferId, width: usize) -> Attempt<usize> {
+        self.charge(self.buffers[buffer].rows.len() * width * KEY_WORK)?;
+        let buffer = &mut self.buffers[buffer];
+        let has_null = |row: &Row| row[..width].iter().any(Value::is_null);
+        buffer.rows.sort_by_key(has_null);
+        let complete = buffer.rows.partition_point(|row| !has_null(row));
+        // Doubles and exact numbers have no common order, because several integers may equal one double.
+        let is_alike = |(&one, &other): (&Value, &Value)| {
+            matches!(one, Value::Float(_)) == matches!(other, Value::Float(_)) && compare(one, other).is_some()
+        };
+        let rows = &mut buffer.rows[..complete];
+        require(rows.iter().all(|row| row[..width].iter().zip(rows[0]).all(is_alike)), Declined::Value)?;
+        rows.sort_by(|one, other| compare_known(one, &other[..width]).unwrap_or(Ordering::Equal));
+        Ok(*buffer.complete_keys.insert(complete))
+    }
+
     /// Returns a copy of `row` with more values.
     pub fn extend_row(&self, row: Row<'a>, more: &[Value<'a>]) -> Row<'a> {
         let width = row.len();
         self.arena.alloc_slice_fill_with(width + more.len(), |at| if at < width { row[at] } else { more[at - width] })
     }
+}
+
+/// Compares the start of a row with a key, apart from the columns in which either has NULL.
+#[inline]
+fn compare_known(row: &[Value], key: &[Value]) -> Option<Ordering> {
+    let pairs = row.iter().zip(key).filter(|(one, other)| !one.is_null() && !other.is_null());
+    pairs
+        .map(|(&one, &other)| compare(one, other))
+        .find(|it| *it != Some(Ordering::Equal))
+        .unwrap_or(Some(Ordering::Equal))
 }

@@ -398,11 +398,12 @@ impl<'a> Execution<'a, '_> {
                 Load(buffer, call, registers) => {
                     return Ok(Some(request(call, state.collect(registers), Destination::Buffer(*buffer))));
                 }
-                Unpack(buffer, register) => {
+                Unpack(buffer, register, width) => {
                     let Value::Bytes(data @ [_, ..]) = state.registers[*register] else { return Err(Declined::Value) };
-                    state.charge(data.len())?;
-                    state.buffers[*buffer].rows = state.decode(data).chunks(1).collect();
+                    state.charge(data.len() / 2)?;
+                    state.buffers[*buffer].rows = state.decode(data).chunks(*width).collect();
                 }
+                Find(to, buffer, key, others) => state.registers[*to] = contain(|| state.find(*buffer, key, others))??,
                 Sort(buffer, order) => contain(|| state.sort(*buffer, order))??,
                 Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
                 NextBuffered(cursor, registers, label) => {

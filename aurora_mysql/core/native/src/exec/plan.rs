@@ -88,8 +88,11 @@ pub enum Instruction {
     Append(BufferId, Vec<Register>),
     /// Fills a buffer with the rows that a Python function returns.
     Load(BufferId, CallId, Vec<Register>),
-    /// Fills a buffer with the encoded values in a register. There must be at least one.
-    Unpack(BufferId, Register),
+    /// Fills a buffer with the encoded values in a register. There must be at least one row of this width.
+    Unpack(BufferId, Register, usize),
+    /// Tests whether a row of a buffer starts with a key, as IN does. The first such row's other values go to the second
+    /// list. The buffer must not change afterwards.
+    Find(Register, BufferId, Vec<Register>, Vec<Register>),
     /// Sorts stably by columns, each of which may be descending.
     Sort(BufferId, Vec<(usize, bool)>),
     /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.
@@ -297,6 +300,8 @@ pub enum Choices {
     NullSafe(Register),
     /// The first column of a buffer.
     Buffer(BufferId),
+    /// A column of a buffer. The values that a prefix takes from one buffer in succession come from the same row.
+    Column(BufferId, usize),
 }
 
 /// Its numbers are registers, or in a window the columns of a row.

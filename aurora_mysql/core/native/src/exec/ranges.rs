@@ -74,38 +74,59 @@ impl<'a> State<'a> {
 
     /// Returns the combinations of the values of the first columns: normalized if `is_for_index`, or else as given.
     pub fn list_prefixes(&mut self, index: &Index, prefix: &[Choices], is_for_index: bool) -> Attempt<Vec<Row<'a>>> {
-        let mut prefixes = vec![Row::default()];
+        // Each prefix remembers its row of the last buffer whose column was taken.
+        let (mut prefixes, mut last_buffer) = (vec![(Row::default(), 0)], None);
         for (part, choices) in index.parts.iter().zip(prefix) {
-            let given = match choices {
-                Choices::Values(registers) => self.collect(registers),
-                Choices::NullSafe(register) => self.collect(&[*register]),
-                Choices::Buffer(at) => {
-                    self.arena.alloc_slice_fill_iter(self.buffers[*at].rows.iter().map(|row| row[0]))
+            let (given, earlier) = (self.list_choices(choices), std::mem::take(&mut prefixes));
+            let buffer = if let Choices::Column(at, _) = *choices { Some(at) } else { None };
+            let accept = |state: &mut Self, value: Value<'a>| -> Attempt<_> {
+                if value.is_null() && !matches!(choices, Choices::NullSafe(_)) {
+                    return Ok(None);
                 }
-            };
-            self.charge(prefixes.len().saturating_mul(given.len()).saturating_mul(ROW_WORK))?;
-            let earlier = std::mem::take(&mut prefixes);
-            for &value in given.iter().filter(|value| !value.is_null() || matches!(choices, Choices::NullSafe(_))) {
                 let (value, is_equal) =
-                    if is_for_index { self.convert(part, value, Rounding::Floor)? } else { (value, true) };
-                if is_equal || part.is_sorted {
-                    prefixes.extend(earlier.iter().map(|prefix| self.extend_row(prefix, &[value])));
+                    if is_for_index { state.convert(part, value, Rounding::Floor)? } else { (value, true) };
+                Ok((is_equal || part.is_sorted).then_some(value))
+            };
+            if buffer.is_some() && buffer == last_buffer {
+                self.charge(earlier.len() * ROW_WORK)?;
+                for (prefix, row) in earlier {
+                    prefixes.extend(accept(self, given[row])?.map(|value| (self.extend_row(prefix, &[value]), row)));
+                }
+                continue;
+            }
+            self.charge(earlier.len().saturating_mul(given.len()).saturating_mul(ROW_WORK))?;
+            for (number, &value) in given.iter().enumerate() {
+                if let Some(value) = accept(self, value)? {
+                    let extend =
+                        |&(prefix, row): &_| (self.extend_row(prefix, &[value]), buffer.map_or(row, |_| number));
+                    prefixes.extend(earlier.iter().map(extend));
                 }
             }
+            last_buffer = buffer.or(last_buffer);
         }
-        Ok(prefixes)
+        Ok(prefixes.into_iter().map(|(prefix, _)| prefix).collect())
+    }
+
+    #[inline]
+    fn list_choices(&self, choices: &Choices) -> Row<'a> {
+        let list_column = |at: usize, column: usize| {
+            self.arena.alloc_slice_fill_iter(self.buffers[at].rows.iter().map(|row| row[column]))
+        };
+        match *choices {
+            Choices::Values(ref registers) => self.collect(registers),
+            Choices::NullSafe(register) => self.collect(&[register]),
+            Choices::Buffer(at) => list_column(at, 0),
+            Choices::Column(at, column) => list_column(at, column),
+        }
     }
 
     /// Returns true if a searched text may have the sort key of a text that is not equal to it.
     pub fn has_ambiguous_text(&self, scan: &IndexScan) -> bool {
         scan.ranges.iter().flat_map(|range| scan.index.parts.iter().zip(&range.prefix)).any(|(part, choices)| {
             let Some(collation) = part.collation.map(|at| &self.program.collations[at]) else { return false };
-            let is_ambiguous = |value| matches!(value, Value::Text(text) if collation.is_ambiguous(text));
-            match choices {
-                Choices::Values(registers) => registers.iter().any(|&at| is_ambiguous(self.registers[at])),
-                Choices::NullSafe(at) => is_ambiguous(self.registers[*at]),
-                Choices::Buffer(at) => self.buffers[*at].rows.iter().any(|row| is_ambiguous(row[0])),
-            }
+            self.list_choices(choices)
+                .iter()
+                .any(|value| matches!(value, Value::Text(text) if collation.is_ambiguous(text)))
         })
     }
 

@@ -1,8 +1,10 @@
 //! VALUES lists and delimited text.
 
 use super::run;
+use crate::folding::fold;
 use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{CellKind, Field, TextRows, values_list};
+use crate::value::Value;
 
 fn list_rows(rows: &TextRows) -> Vec<Vec<(CellKind, &[u8])>> {
     (0..rows.len()).map(|row| rows.get_row(row).collect()).collect()
@@ -16,14 +18,30 @@ fn values_lists() {
         b"(IF(1 > `a`, 'b', 2.5), DEFAULT, 1),(IF(2 > `a`, '', 0.1), DEFAULT, '')",
     ];
     run(&samples, 40_000, |text| {
-        let Some((rows, first_end, end)) = values_list::read(text) else { return };
-        assert!(first_end <= end && text[first_end - 1] == b')' && text[end - 1] == b')');
+        let options = values_list::Options { max_rows: usize::MAX, has_surrogates: text.len().is_multiple_of(2) };
+        let Some(values_list::ValuesList { rows, rest, .. }) = values_list::read(text, &[], options) else { return };
+        assert_eq!(text[text.len() - rest.len() - 1], b')');
         let width = rows.get_row(0).len();
         for row in list_rows(&rows) {
             assert_eq!(row.len(), width);
             assert!(row.iter().all(|&(kind, data)| kind != CellKind::Text || str::from_utf8(data).is_ok()));
         }
         assert!(rows.encode(0..rows.len(), &vec![Field { is_binary: false, accepts_null: true }; width]).is_some());
+    });
+}
+
+#[test]
+fn folded_statements() {
+    let samples: [&[u8]; 3] = [
+        b"INSERT INTO t VALUES (1e3, NOW(6), ?), (DEFAULT, '\xff', -?) ON DUPLICATE KEY UPDATE a = 1",
+        b"SELECT 1 FROM t WHERE (a, b) IN ((1, ?), (-2.5, NULL)) AND c IN (x'41', _binary'\xff', ?) LIMIT 3",
+        b"UPDATE t SET a = CASE WHEN (id = 1) THEN ? WHEN (id = 2) THEN 'b' ELSE ? END WHERE id IN (1, 2) -- c",
+    ];
+    run(&samples, 40_000, |text| {
+        let arena = bumpalo::Bump::new();
+        let Some(folded) = fold(text, Some(&[Value::Int(-1), Value::Null]), &arena) else { return };
+        assert!(folded.test_literals(|at, _| at < folded.literals.len()));
+        assert!(folded.to_parameters(&arena).len() >= folded.literals.len());
     });
 }
 

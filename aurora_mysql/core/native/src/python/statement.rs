@@ -1,12 +1,14 @@
 //! Builds compiled statements, and converts their records.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyString, PyTuple};
 
 use super::convert::{encode_row, to_tuple, untag};
+use super::literals::{decode_sql, encode_sql};
 use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
 use crate::literals::Query;
@@ -29,6 +31,7 @@ struct TemplateFields<'py> {
     has_cells: bool,
     hex_cells: Vec<usize>,
     names_columns: bool,
+    max_folded_byte: Option<u8>,
 }
 
 fn parse_action(action: &Bound<PyAny>) -> PyResult<Action> {
@@ -59,14 +62,35 @@ impl Statement {
         header: Option<(Vec<u8>, u8)>,
         warning_count: u16,
     ) -> PyResult<Self> {
-        let TemplateFields { params, given, pinned, sized, kinds, numeric, has_cells, hex_cells, names_columns } =
-            template;
-        if given.iter().any(|&position| position >= params.len()) {
+        let TemplateFields {
+            params,
+            given,
+            pinned,
+            sized,
+            kinds,
+            numeric,
+            has_cells,
+            hex_cells,
+            names_columns,
+            max_folded_byte,
+        } = template;
+        if given.iter().chain(&pinned).chain(&sized).any(|&position| position >= params.len()) {
             return Err(PyValueError::new_err("no such parameter"));
         }
         let (sample, count) = (encode_row(&params)?, params.len());
-        let template =
-            Template { sample, count, given, pinned, sized, kinds, numeric, has_cells, hex_cells, names_columns };
+        let template = Template {
+            sample,
+            count,
+            given,
+            pinned,
+            sized,
+            kinds,
+            numeric,
+            has_cells,
+            hex_cells,
+            names_columns,
+            max_folded_byte,
+        };
         let (action, tag, totals) = (parse_action(action)?, Arc::new(tag), Default::default());
         Ok(Self(Arc::new(statement::Statement {
             action,
@@ -108,6 +132,10 @@ pub struct PreparedText(pub Arc<statement::PreparedText>);
 
 #[pymethods]
 impl PreparedText {
+    fn allow_folding(&self) {
+        self.0.may_fold.store(true, Relaxed);
+    }
+
     fn add(&self, statement: &Statement) {
         let mut variants = self.0.variants.write().unwrap();
         let added = add_variant(&variants, &statement.0);
@@ -126,13 +154,17 @@ impl StatementCache {
         Self(Arc::default())
     }
 
-    fn add(&self, sql: &str, statement: &Statement) -> PyResult<()> {
-        let key = Query::parse(sql.as_bytes()).ok_or_else(|| PyValueError::new_err("the text can't be cached"))?.key;
+    fn add(&self, sql: &Bound<PyString>, statement: &Statement) -> PyResult<()> {
+        let key = encode_sql(sql)?.and_then(|sql| Some(Query::parse(&sql)?.key));
+        self.add_variant(key.ok_or_else(|| PyValueError::new_err("the text can't be cached"))?, statement);
+        Ok(())
+    }
+
+    fn add_variant(&self, key: Vec<u8>, statement: &Statement) {
         let mut by_key = self.0.by_key.write().unwrap();
         let variants = by_key.entry(key).or_default();
         let replaced = std::mem::replace(variants, add_variant(variants, &statement.0));
         drop((by_key, replaced));
-        Ok(())
     }
 
     fn add_postgresql(&self, sql: &str, types: Vec<u32>, statement: &Statement) {
@@ -144,7 +176,9 @@ impl StatementCache {
     fn open_prepared(&self, sql: &[u8], context: &[u8]) -> PreparedText {
         let key = [context, sql].concat();
         let (sql, cache, variants) = (sql.to_vec(), Arc::downgrade(&self.0), Default::default());
-        let create = |key: &Vec<u8>| Arc::new(statement::PreparedText { sql, key: key.clone(), cache, variants });
+        let create = |key: &Vec<u8>| {
+            Arc::new(statement::PreparedText { sql, key: key.clone(), cache, variants, may_fold: false.into() })
+        };
         PreparedText(self.0.texts.write().unwrap().entry(key).or_insert_with_key(create).clone())
     }
 
@@ -165,7 +199,7 @@ impl StatementCache {
 
 pub fn convert_record(py: Python<'_>, record: Record) -> PyResult<Bound<'_, PyTuple>> {
     let source = match &record.source {
-        Source::Text(sql) => PyString::from_bytes(py, sql)?.into_any(),
+        Source::Text(sql) => decode_sql(py, sql)?,
         Source::Parameters(row) => to_tuple(py, Values(row))?.into_any(),
     };
     let Measurement { started, latency_s, lock_wait_s, rows_sent, rows_affected } = record.measurement;

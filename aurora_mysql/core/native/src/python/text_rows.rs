@@ -18,9 +18,10 @@ pub struct TextRows(text_rows::TextRows);
 #[pymethods]
 impl TextRows {
     #[staticmethod]
-    fn read_values(py: Python, text: &[u8]) -> PyResult<Option<(Self, usize, usize)>> {
-        let found = run_contained(py, text.len(), || values_list::read(text))?;
-        Ok(found.map(|(rows, first_end, end)| (Self(rows), first_end, end)))
+    fn read_values(py: Python, text: &[u8]) -> PyResult<Option<(Self, Vec<u8>, usize, usize)>> {
+        let options = values_list::Options { max_rows: usize::MAX, has_surrogates: true };
+        let found = run_contained(py, text.len(), || values_list::read(text, &[], options))?;
+        Ok(found.map(|list| (Self(list.rows), list.sample, list.sample_rows, text.len() - list.rest.len())))
     }
 
     #[staticmethod]
@@ -52,9 +53,10 @@ impl TextRows {
         self.0.count_bytes()
     }
 
-    #[getter]
-    fn has_expressions(&self) -> bool {
-        self.0.has_expressions
+    fn has_one_value(&self, py: Python, position: usize) -> bool {
+        let cells = (0..self.0.len()).filter_map(|row| self.0.get_cell(row, position));
+        let mut cells = cells.filter(|(kind, _)| *kind != CellKind::Null);
+        run_sized(py, self.0.count_bytes(), || cells.next().is_none_or(|first| cells.all(|cell| cell == first)))
     }
 
     fn encode(&self, py: Python, start: usize, stop: usize, fields: Vec<(bool, bool)>) -> PyResult<Option<Rows>> {
@@ -71,16 +73,13 @@ impl TextRows {
         hex_class: &Bound<'py, PyAny>,
     ) -> PyResult<Vec<Bound<'py, PyAny>>> {
         let py = hex_class.py();
-        let convert = |(kind, data)| match kind {
-            CellKind::Null => to_object(py, Value::Null),
-            CellKind::Text => to_object(py, Value::Text(data)),
-            CellKind::Decimal => to_object(py, Value::Decimal(data)),
-            CellKind::Bytes => to_object(py, Value::Bytes(data)),
+        let convert = |(kind, data): (CellKind, &[u8])| match kind {
             CellKind::Hex => hex_class.call1((data,)),
             CellKind::Integer => match crate::literals::parse::<i64>(data) {
                 Some(number) => to_object(py, Value::Int(number.into())),
                 None => py.get_type::<PyInt>().call1((data,)),
             },
+            _ => to_object(py, kind.to_value(data)),
         };
         (start..stop.min(self.0.len())).flat_map(|row| self.0.get_row(row)).map(convert).collect()
     }

@@ -47,11 +47,8 @@ pub struct Description {
 #[derive(Deserialize)]
 enum Action {
     Select(Output),
-    /// Each row has `row_width` literals, unless that is 0. The `tail` of ON DUPLICATE KEY UPDATE follows the first.
-    Insert {
-        row_width: usize,
-        tail: usize,
-    },
+    /// The literals of a folded statement are followed by the number of its rows, and by their cells.
+    Insert,
     Update,
     Delete,
     /// A stored program takes the rows.
@@ -159,8 +156,8 @@ impl Command {
     }
 
     fn accepts(&self, literals: &[Value]) -> bool {
-        let Description { literals: kinds, max_byte, .. } = &self.description;
-        literals.len() == kinds.len()
+        let Description { literals: kinds, max_byte, action, .. } = &self.description;
+        (literals.len() == kinds.len() || (literals.len() > kinds.len() && matches!(action, Action::Insert)))
             && kinds.iter().zip(literals).all(|pair| match pair {
                 (None, Value::Null)
                 | (Some(Kind::Decimal), Value::Decimal(_))
@@ -184,8 +181,8 @@ impl Command {
         sequence: u8,
     ) -> Attempt<Outcome> {
         let Description { action, max_byte, warnings, .. } = &self.description;
-        if let &Action::Insert { row_width, tail } = action {
-            return self.insert(context, arena, literals, row_width, tail).map(Outcome::Written);
+        if let Action::Insert = action {
+            return self.insert(context, arena, literals).map(Outcome::Written);
         }
         let state = find_rows(self.program.as_deref().ok_or(Declined::NotCompiled)?, context, arena, literals)?;
         let rows = state.get_result();
@@ -214,19 +211,15 @@ impl Command {
         }))
     }
 
-    fn insert<'a>(
-        &'a self,
-        context: &'a Context<'a>,
-        arena: &'a Bump,
-        literals: Row<'a>,
-        row_width: usize,
-        tail: usize,
-    ) -> Attempt<Written> {
+    fn insert<'a>(&'a self, context: &'a Context<'a>, arena: &'a Bump, literals: Row<'a>) -> Attempt<Written> {
         let plan = self.writes.first().ok_or(Declined::NotCompiled)?;
-        let first_width = if row_width == 0 { literals.len() } else { row_width + tail };
-        let (first, others) = literals.split_at_checked(first_width).ok_or(Declined::Value)?;
-        let rows = std::iter::once(first).chain(others.chunks(row_width.max(1)));
-        let (mut progress, count) = (Progress::new(None), rows.clone().count() * plan.rules.new_rows.len());
+        let (first, row_count, cells) = match literals.split_at(self.description.literals.len()) {
+            (first, [Value::Int(row_count), cells @ ..]) => (first, *row_count as usize, cells),
+            _ => (literals, 1, literals),
+        };
+        let width = cells.len() / row_count;
+        let rows = (0..row_count).map(|row| &cells[row * width..][..width]);
+        let (mut progress, count) = (Progress::new(None), row_count * plan.rules.new_rows.len());
         progress.ids.expected_rows = count as u64;
         let mut writer = Writer::new(context, None, plan, to_input(first), arena, &mut progress);
         rows.map(to_input).try_for_each(|input| complete(writer.insert_values(input)))?;

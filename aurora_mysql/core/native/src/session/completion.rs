@@ -8,6 +8,7 @@ use super::statement::Statement;
 use super::statistics::{Measurement, Record, Source};
 use super::{Core, postgresql};
 use crate::context::{Outcome, Written};
+use crate::value::Value;
 
 impl Runner {
     /// Completes the response of a successful statement, and records the statement.
@@ -59,7 +60,11 @@ impl Runner {
     pub fn describe(&self, statement: &Statement, command: &[u8], measurement: Measurement) -> Record {
         let read = |body| {
             let (id, body) = <[u8]>::split_first_chunk(body)?;
-            read_parameters(body, &self.prepared.get(u32::from_le_bytes(*id))?.types)
+            let prepared = self.prepared.get(u32::from_le_bytes(*id))?;
+            let mut values = read_parameters(body, &prepared.types)?;
+            // The tag of a folded statement serves many texts.
+            values.extend(statement.template.max_folded_byte.map(|_| Value::Bytes(&prepared.text.sql)));
+            Some(values)
         };
         let source = match command.strip_prefix(&[COM_STMT_EXECUTE]).and_then(read) {
             _ if self.postgresql.is_some() => postgresql::describe_request(command),

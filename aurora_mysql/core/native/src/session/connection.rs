@@ -19,7 +19,9 @@ use crate::socket::Socket;
 use crate::transaction::Handle;
 
 /// Python applies back-pressure to a client that sends more ahead of its responses.
-const MAX_INPUT_BYTES: usize = 64 << 10;
+const MAX_INPUT_BYTES: usize = 320 << 10;
+/// An idle session keeps this much of its input buffer.
+const IDLE_INPUT_BYTES: usize = 64 << 10;
 
 /// Everything that Python needs to continue a session.
 pub struct Departure {
@@ -317,6 +319,7 @@ impl Connection {
     fn remove_command(&mut self) {
         let length = self.request_bytes.take().unwrap_or_else(|| HEADER_BYTES + first_command(&self.input, None).len());
         self.input.drain(..length);
+        self.input.shrink_to(IDLE_INPUT_BYTES);
         self.link.iter_mut().for_each(Link::remove_command);
     }
 

@@ -6,6 +6,7 @@ pub mod command;
 pub mod commits;
 mod completion;
 pub mod connection;
+pub mod folded;
 pub mod freshness;
 mod gathering;
 pub mod link;

@@ -85,6 +85,7 @@ fn read_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = match *rest.split_off_first()? {
         short @ 0..=250 => short.into(),
         0xfc => to_number(rest.split_off(..2)?) as usize,
+        0xfd => to_number(rest.split_off(..3)?) as usize,
         _ => return None,
     };
     rest.split_off(..length)

@@ -1,5 +1,6 @@
 //! Runs one session's commands, without any I/O.
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -8,6 +9,7 @@ use bumpalo::Bump;
 
 use super::Core;
 use super::command::Command;
+use super::folded::LONG_TEXT_BYTES;
 use super::postgresql;
 use super::prepared::PreparedStatements;
 use super::protocol::{
@@ -86,7 +88,7 @@ pub enum WaitError {
 }
 
 /// A statement, and the literals that a command gives it.
-type Found<'a> = (Arc<Statement>, Vec<Value<'a>>);
+pub(super) type Found<'a> = (Arc<Statement>, Vec<Value<'a>>);
 
 pub struct Runner {
     pub(super) id: SessionId,
@@ -211,11 +213,25 @@ impl Runner {
             return self.replay(core, &reply, command, out);
         }
         self.select_cache();
-        let (query, arena) = (contain(|| command.strip_prefix(&[COM_QUERY]).and_then(Query::parse))?, Bump::new());
-        let found = match (command, &query) {
-            (_, Some(query)) => self.find_by_text(query, command, resumed),
-            ([COM_STMT_EXECUTE, body @ ..], _) if self.is_routed && self.prepared.has_new_types(body) => None,
-            ([COM_STMT_EXECUTE, body @ ..], _) => self.find_prepared(body, resumed, &arena),
+        let (arena, query) = (Bump::new(), OnceCell::new());
+        let is_folded = resumed.as_ref().map(|statement| statement.template.max_folded_byte.is_some());
+        let found = match command {
+            [COM_STMT_EXECUTE, body @ ..] if self.is_routed && self.prepared.has_new_types(body) => None,
+            _ if is_folded == Some(true) => contain(|| self.find_folded(command, resumed, &arena))?,
+            [COM_QUERY, sql @ ..] => contain(|| {
+                let find_exact =
+                    || self.find_by_text(query.get_or_init(|| Query::parse(sql)).as_ref()?, command, resumed);
+                let find_folded = || self.find_folded(command, None, &arena);
+                if sql.len() > LONG_TEXT_BYTES && is_folded.is_none() {
+                    find_folded().or_else(find_exact)
+                } else {
+                    find_exact().or_else(find_folded)
+                }
+            })?,
+            [COM_STMT_EXECUTE, body @ ..] => match self.find_prepared(body, resumed, &arena) {
+                None => contain(|| self.find_folded(command, None, &arena))?,
+                found => found,
+            },
             _ if self.is_routed && command != [COM_PING] => None,
             _ => return self.run_without_statement(command, out).ok_or(Declined::NotCompiled),
         };

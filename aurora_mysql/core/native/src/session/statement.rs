@@ -75,6 +75,8 @@ pub struct PreparedText {
     /// The variants serve only the sessions that use this cache.
     pub cache: Weak<StatementCache>,
     pub variants: RwLock<Variants>,
+    /// The statement was prepared in the sql_mode of its cache, so the folded statements there can serve it.
+    pub may_fold: AtomicBool,
 }
 
 /// What answers COM_STMT_PREPARE. Python finds its own description of the statement in the tag.

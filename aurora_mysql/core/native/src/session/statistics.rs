@@ -12,6 +12,8 @@ use crate::context::Tag;
 
 /// Statements go to Python while this many records wait for it, so no record is ever dropped.
 const MAX_RECORDS: usize = 1024;
+/// A longer record counts as several.
+const BYTES_PER_RECORD: usize = 32 << 10;
 /// The digests' latency histogram has this many buckets for each factor of ten.
 const BUCKETS_PER_DECADE: f64 = 50.0;
 
@@ -69,8 +71,10 @@ impl Statistics {
     /// Queues a record, and returns whether it is the first.
     pub fn add_record(&self, record: Record) -> bool {
         let mut records = self.records.lock().unwrap();
+        let (Source::Text(data) | Source::Parameters(data)) = &record.source;
+        let weight = 1 + data.len() / BYTES_PER_RECORD;
         records.push(record);
-        self.record_count.swap(records.len(), Relaxed) == 0
+        self.record_count.fetch_add(weight, Relaxed) == 0
     }
 
     pub fn take_records(&self) -> Vec<Record> {

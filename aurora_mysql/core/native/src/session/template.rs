@@ -2,8 +2,9 @@
 
 use bumpalo::Bump;
 
-use crate::exec::temporal::format_datetime;
-use crate::literals::SHORT_DECIMAL_DIGITS;
+use crate::collation::has_only_bytes_up_to;
+use crate::folding::Folded;
+use crate::literal_kinds::{classify, format_bound_time, format_hex, measure, split_decimal, strip_sign};
 use crate::value::{Value, Values};
 
 /// The fields of `Template` in `core/types.py`.
@@ -27,6 +28,8 @@ pub struct Template {
     pub hex_cells: Vec<usize>,
     /// The name or the length of a column depends on how a literal is written.
     pub names_columns: bool,
+    /// Set for the plan of a folded statement. A text with a larger byte is outside the session's character set.
+    pub max_folded_byte: Option<u8>,
 }
 
 impl Template {
@@ -42,6 +45,22 @@ impl Template {
         })
     }
 
+    /// Returns true if the plan serves the sample of a folded statement, and all that the sample stands for.
+    pub fn accepts_folded(&self, folded: &Folded) -> bool {
+        let Some(max_byte) = self.max_folded_byte else { return false };
+        let samples: Vec<_> = Values(&self.sample).collect();
+        let mut rules = vec![(false, false); self.count];
+        self.pinned.iter().for_each(|&at| rules[at].0 = true);
+        self.sized.iter().for_each(|&at| rules[at].1 = true);
+        !(folded.has_unusual_spelling && self.names_columns)
+            && folded.test_literals(|at, value| {
+                let (is_pinned, is_sized) = rules[at];
+                (!is_pinned || samples[at].is_identical(&value))
+                    && (!is_sized || measure(samples[at]) == measure(value))
+                    && !matches!(value, Value::Text(text) if !has_only_bytes_up_to(text, max_byte))
+            })
+    }
+
     /// Returns the plan's parameters for such literals.
     pub fn fill<'a>(&'a self, mut given: Vec<Value<'a>>, arena: &'a Bump) -> Vec<Value<'a>> {
         for &at in &self.hex_cells {
@@ -51,7 +70,7 @@ impl Template {
                 given[at] = Value::Bytes(arena.alloc_slice_fill_iter(bytes));
             }
         }
-        if given.len() == self.count {
+        if given.len() >= self.count {
             return given;
         }
         let mut values: Vec<_> = Values(&self.sample).collect();
@@ -69,36 +88,16 @@ impl Template {
             }
             literals.push(match value {
                 Value::Null => continue,
-                Value::Date(_) => Value::Text(arena.alloc_str(&format_datetime(value, 0)?[..10]).as_bytes()),
-                Value::DateTime(_) => {
-                    Value::Text(arena.alloc_str(&format_datetime(value, if kind == "T" { 6 } else { 0 })?).as_bytes())
+                Value::Date(_) | Value::DateTime(_) => {
+                    Value::Text(arena.alloc_str(&format_bound_time(value)?).as_bytes())
                 }
                 _ if self.has_cells => value,
-                Value::Int(number) => Value::Int(number.abs()),
-                Value::Float(number) if number < 0.0 => Value::Float(-number),
-                Value::Decimal([b'-', digits @ ..]) => Value::Decimal(digits),
-                Value::Bytes(data) => {
-                    let digit = |at: usize| b"0123456789abcdef"[usize::from(data[at / 2] >> (4 - at % 2 * 4) & 15)];
-                    Value::Text(arena.alloc_slice_fill_with(2 * data.len(), digit))
-                }
-                _ => value,
+                Value::Bytes(data) => Value::Text(arena.alloc_slice_copy(&format_hex(data))),
+                _ => strip_sign(value),
             });
         }
         self.accepts(&literals).then_some(literals)
     }
-}
-
-/// Splits a decimal into its sign, and the digits before and after its point. Returns `None` unless it is canonical.
-fn split_decimal(text: &[u8]) -> Option<(bool, &[u8], &[u8])> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    let (whole, fraction) = match digits.iter().position(|&byte| byte == b'.') {
-        Some(point) => (&digits[..point], Some(&digits[point + 1..]).filter(|rest| !rest.is_empty())?),
-        None => (digits, &[][..]),
-    };
-    let is_negative = digits.len() < text.len();
-    let is_canonical = !matches!(whole, [] | [b'0', _, ..]) && whole.iter().chain(fraction).all(u8::is_ascii_digit);
-    let is_zero = whole.iter().chain(fraction).all(|&digit| digit == b'0');
-    (is_canonical && !(is_negative && is_zero)).then_some((is_negative, whole, fraction))
 }
 
 fn to_number(value: Value) -> Value {
@@ -112,36 +111,5 @@ fn to_number(value: Value) -> Value {
             None => value,
         },
         _ => value,
-    }
-}
-
-fn classify(value: Value) -> Option<&'static str> {
-    let signed = |kind: &'static str, is_negative: bool| &kind[usize::from(!is_negative)..];
-    Some(match value {
-        Value::Null => "n",
-        Value::Int(number) => i64::try_from(number.unsigned_abs()).ok().map(|_| signed("-i", number < 0))?,
-        Value::Float(number) => signed("-f", number < 0.0),
-        Value::Decimal(text) => {
-            let (is_negative, whole, fraction) = split_decimal(text)?;
-            signed(if whole.len().max(fraction.len()) <= SHORT_DECIMAL_DIGITS { "-d" } else { "-D" }, is_negative)
-        }
-        Value::Text(_) => "s",
-        Value::Bytes(_) => "x",
-        Value::Date(_) => "a",
-        Value::DateTime(time_us) if time_us % 1_000_000 == 0 => "t",
-        Value::DateTime(_) => "T",
-        Value::Time(_) => return None,
-    })
-}
-
-/// Returns what `measure_literal` in `sql/parse/fingerprint.py` does.
-fn measure(value: Value) -> Option<(usize, usize)> {
-    match value {
-        Value::Int(number) => Some((number.unsigned_abs().checked_ilog10().unwrap_or(0) as usize + 1, 0)),
-        Value::Decimal(text) => {
-            split_decimal(text).map(|(_, whole, fraction)| (whole.len() - usize::from(whole == b"0"), fraction.len()))
-        }
-        Value::Text(text) => Some((matches!(text, [b'%' | b'_', ..]).into(), 0)),
-        _ => None,
     }
 }

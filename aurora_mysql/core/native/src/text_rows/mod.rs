@@ -15,9 +15,27 @@ pub enum CellKind {
     Text,
     Integer,
     Decimal,
+    Double,
     Bytes,
     /// The bytes of a hexadecimal literal, which is a number in a numeric context.
     Hex,
+}
+
+impl CellKind {
+    #[inline]
+    pub fn to_value(self, data: &[u8]) -> Value<'_> {
+        match (self, data) {
+            (Self::Null, _) => Value::Null,
+            (Self::Integer, [b'0'..=b'9', ..]) if data.len() < 19 => {
+                Value::Int(data.iter().fold(0, |number, digit| 10 * number + u64::from(digit - b'0')).into())
+            }
+            (Self::Integer, _) => parse::<i64>(data).map_or(Value::Decimal(data), |it| Value::Int(it.into())),
+            (Self::Decimal, _) => Value::Decimal(data),
+            (Self::Double, _) => Value::Float(parse(data).expect("the reader has checked the number")),
+            (Self::Text, _) => Value::Text(data),
+            (Self::Bytes | Self::Hex, _) => Value::Bytes(data),
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -34,8 +52,6 @@ pub struct TextRows {
     cells: Vec<(CellKind, u32)>,
     /// The end of each row in `cells`.
     row_ends: Vec<usize>,
-    /// Some cells are literals within an expression.
-    pub has_expressions: bool,
 }
 
 impl TextRows {
@@ -48,11 +64,18 @@ impl TextRows {
     }
 
     pub fn get_row(&self, row: usize) -> impl ExactSizeIterator<Item = (CellKind, &[u8])> {
-        self.find_cells(row).map(|cell| {
-            let start = cell.checked_sub(1).map_or(0, |before| self.cells[before].1);
-            let (kind, end) = self.cells[cell];
-            (kind, &self.data[start as usize..end as usize])
-        })
+        self.find_cells(row).map(|cell| self.read_cell(cell))
+    }
+
+    pub fn get_cell(&self, row: usize, position: usize) -> Option<(CellKind, &[u8])> {
+        self.find_cells(row).nth(position).map(|cell| self.read_cell(cell))
+    }
+
+    #[inline]
+    fn read_cell(&self, cell: usize) -> (CellKind, &[u8]) {
+        let start = cell.checked_sub(1).map_or(0, |before| self.cells[before].1);
+        let (kind, end) = self.cells[cell];
+        (kind, &self.data[start as usize..end as usize])
     }
 
     /// Encodes some rows for the row writer. Invalid text becomes bytes, and an empty extra cell is dropped.
@@ -65,15 +88,8 @@ impl TextRows {
             for field in fields {
                 let value = match cells.next()? {
                     (CellKind::Null, _) => field.accepts_null.then_some(Value::Null)?,
-                    (CellKind::Integer, data @ [b'0'..=b'9', ..]) if data.len() < 19 => {
-                        Value::Int(data.iter().fold(0, |number, digit| 10 * number + u64::from(digit - b'0')).into())
-                    }
-                    (CellKind::Integer, data) => {
-                        parse::<i64>(data).map_or(Value::Decimal(data), |it| Value::Int(it.into()))
-                    }
-                    (CellKind::Decimal, data) => Value::Decimal(data),
-                    (CellKind::Text, data) if !field.is_binary && is_utf8(data) => Value::Text(data),
-                    (_, data) => Value::Bytes(data),
+                    (CellKind::Text, data) if field.is_binary || !is_utf8(data) => Value::Bytes(data),
+                    (kind, data) => kind.to_value(data),
                 };
                 value.write(&mut encoded.data);
             }

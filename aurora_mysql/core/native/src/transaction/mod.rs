@@ -39,7 +39,7 @@ pub type Handle = Arc<Mutex<Transaction>>;
 /// The number of rows or locks that one call indexes, undoes or releases, which takes about a millisecond.
 pub const SLICE: usize = 2000;
 /// The core ends only transactions up to this size, which take one step. Python ends larger ones in slices.
-const MAX_ENDED_ROWS: usize = 1000;
+pub const MAX_ENDED_ROWS: usize = 1000;
 const MAX_ENDED_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, PartialEq)]

@@ -215,4 +215,6 @@ pub enum Source {
     Constant(usize),
     Computed(Expr),
     Default,
+    /// The input value at this position is the number of the assignment that applies to the row.
+    OneOf(usize, Vec<Assignment>),
 }

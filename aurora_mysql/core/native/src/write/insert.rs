@@ -72,7 +72,8 @@ impl<'a> Writer<'a> {
             self.generate(table, row, true).await?;
             let changed = self.fire(Timing::Before, Event::Insert, &[], self.arena.alloc_slice_copy(row)).await?;
             row.copy_from_slice(changed);
-            let defaulted = assignments.iter().filter(|one| is_default(&one.source, input)).map(|one| &one.position);
+            let defaulted =
+                assignments.iter().filter(|one| is_default(&input.choose(one).source, input)).map(|one| &one.position);
             for &at in rules.omitted.iter().chain(defaulted) {
                 if matches!(table.columns[at].default, DefaultValue::Missing) && is_forbidden_null(table, at, row) {
                     row[at] = self.ask_for_default(at, row).await?;

@@ -33,11 +33,12 @@ impl<'a> Writer<'a> {
         row: &mut [Value<'a>],
     ) -> Outcome {
         let (table, plan) = (self.table, self.plan);
-        for &Assignment { position, ref source, .. } in assignments {
+        for &Assignment { position, ref source, .. } in assignments.iter().map(|one| input.choose(one)) {
             let value = match source {
                 &Source::Input(at) => input.values.get(at).copied(),
                 &Source::Literal(at) => literals.values.get(at).copied(),
                 &Source::Constant(at) => Values(&plan.constants).nth(at),
+                Source::OneOf(..) => unreachable!("choices are not nested"),
                 Source::Default => Values(&table.initial).nth(position),
                 Source::Computed(expr) => self.evaluate(expr, &plan.programs, literals.values, row)?,
             };

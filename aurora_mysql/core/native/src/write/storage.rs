@@ -5,12 +5,16 @@ use serde::Deserialize;
 
 use crate::collation::{has_only_bytes_up_to, trim_spaces};
 use crate::exec::decimal::{Decimal, Rounding, to_double};
-use crate::exec::functions::Zone;
 use crate::exec::functions::strings::count_chars;
+use crate::exec::functions::{Zone, json_text};
 use crate::exec::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
 use crate::geometry;
 use crate::inverted::elements::ElementType;
+use crate::literal_kinds::split_decimal;
 use crate::value::{DAY_US, Value, is_utf8};
+
+/// Python may round a longer decimal before it prints it.
+const MAX_TEXT_DIGITS: usize = 30;
 
 #[derive(Deserialize)]
 pub enum Storage {
@@ -42,6 +46,7 @@ pub enum Storage {
         max_length: usize,
     },
     Enum(Vec<String>),
+    Set(Vec<String>),
     Date,
     /// The number of fractional digits.
     Time(u32),
@@ -80,7 +85,10 @@ impl Storage {
     /// Returns the stored form of a value that is not NULL. `is_json` says that it is a normalized document.
     pub fn convert<'a>(&self, value: Value<'a>, is_json: bool, zone: &Zone, arena: &'a Bump) -> Option<Value<'a>> {
         match (self, value) {
-            (Self::Json, Value::Text(text)) => (is_json && !text.contains(&b'\r')).then_some(value),
+            (Self::Json, Value::Text(text)) if is_json => {
+                (text.len() <= json_text::MAX_BYTES || !text.contains(&b'\r')).then_some(value)
+            }
+            (Self::Json, Value::Text(text)) => Some(Value::Text(arena.alloc_slice_copy(&json_text::normalize(text)?))),
             (Self::Elements(element_type), Value::Text(text)) => {
                 Some(Value::Text(arena.alloc_slice_copy(&element_type.convert(text)?)))
             }
@@ -133,6 +141,11 @@ impl Storage {
                 zone,
                 arena,
             ),
+            (&Self::Text { max_length, .. }, Value::Decimal(digits))
+                if digits.len() <= max_length.min(MAX_TEXT_DIGITS) =>
+            {
+                split_decimal(digits).map(|_| Value::Text(digits))
+            }
             (&Self::Text { max_length, counts_chars, trims, max_byte }, Value::Text(text)) => {
                 let text = if trims { trim_spaces(text) } else { text };
                 let fits = text.len() <= max_length || (counts_chars && count_chars(text) <= max_length);
@@ -140,10 +153,18 @@ impl Storage {
             }
             (Self::Bytes { .. }, Value::Text(text)) if str::from_utf8(text).is_err() => None,
             (&Self::Bytes { min_length, max_length }, Value::Text(data) | Value::Bytes(data)) => {
-                (min_length..=max_length).contains(&data.len()).then_some(Value::Bytes(data))
+                let pad = || &*arena.alloc_slice_fill_with(min_length, |at| data.get(at).copied().unwrap_or(0));
+                (data.len() <= max_length).then(|| Value::Bytes(if data.len() < min_length { pad() } else { data }))
             }
             (Self::Enum(members), Value::Text(text)) => {
                 members.iter().any(|member| member.as_bytes() == text).then_some(value)
+            }
+            (Self::Set(members), Value::Text(text)) => {
+                // The stored form has the members in the order of their definition.
+                let mut later = members.iter();
+                let is_stored =
+                    text.split(|&byte| byte == b',').all(|one| later.any(|it| it.as_bytes() == one) && !one.is_empty());
+                (is_stored || text.is_empty()).then_some(value)
             }
             (Self::Time(_), Value::Text(text)) => self.convert(Value::Time(parse_time(text)?), false, zone, arena),
             (&Self::Time(digits), Value::Time(time_us)) => {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::description::{Assignment, DefaultValue, Event, Expr, Source, Table, Timing};
+use super::ids::read_id;
 use super::{Input, Mark, Outcome, Writer, to_value};
 use crate::context::{Attempt, Declined};
 use crate::exec::Row;
@@ -13,6 +14,15 @@ use crate::value::{Value, Values};
 impl<'a> Input<'a> {
     pub(super) fn get_mark(&self, at: usize) -> Mark {
         self.marks.get(at).copied().unwrap_or(Mark::Plain)
+    }
+
+    /// Resolves `Source::OneOf`.
+    #[inline]
+    pub(super) fn choose<'b>(&self, assignment: &'b Assignment) -> &'b Assignment {
+        match &assignment.source {
+            Source::OneOf(at, options) => &options[read_id(self.values[*at]) as usize],
+            _ => assignment,
+        }
     }
 
     fn get_plain(&self, at: usize) -> Option<Value<'a>> {
@@ -82,7 +92,7 @@ impl<'a> Writer<'a> {
     ) -> Outcome {
         let (table, plan) = (self.table, self.plan);
         let defers_nulls = plan.rules.checks_nulls_last || self.has_trigger(Timing::Before, event);
-        for &Assignment { position, ref source, call } in assignments {
+        for &Assignment { position, ref source, call } in assignments.iter().map(|one| input.choose(one)) {
             let (value, is_json) = match source {
                 &Source::Input(at) if input.get_mark(at) != Mark::Default => {
                     (input.get_plain(at), plan.rules.has_documents)
@@ -91,6 +101,7 @@ impl<'a> Writer<'a> {
                     self.assign_default(position, row, event).await?;
                     (None, false)
                 }
+                Source::OneOf(..) => unreachable!("choices are not nested"),
                 &Source::Literal(at) => (literals.get_plain(at), false),
                 &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
                 Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row)?, expr.is_json),

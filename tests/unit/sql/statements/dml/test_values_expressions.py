@@ -1,4 +1,4 @@
-"""Test that a bulk INSERT of uniform rows with expressions gives the same result as the row path."""
+"""Test that a bulk INSERT of rows with expressions gives the same result as the row path."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor import executor
+from aurora_mysql.sql.executor import executor, planning
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
-from aurora_mysql.sql.statements.dml import insert
+from aurora_mysql.sql.statements.dml import scanned_insert
 from aurora_mysql.sql.statements.dml.values_expressions import ValuesEvaluator
 from tests.support.exhaustive import mark_seeds
 from tests.support.schema_session import SchemaSession, with_session
@@ -65,13 +65,14 @@ VALUES = {
 
 
 def random_statement(rng: random.Random) -> str:
-    """Return an INSERT of uniform rows whose keys and values sometimes conflict or are invalid."""
+    """Return an INSERT of similar rows whose keys and values sometimes conflict or are invalid."""
     table = rng.choice(NAMES[:4])
     names = ["id", *(["n"] if rng.random() < 0.9 else []), *rng.sample(list(VALUES)[2:], rng.randint(1, 3))]
     shape = [rng.choice(VALUES[name][: 3 if rng.random() < 0.6 else None]) for name in names]
     start, count = rng.randint(1, 60), rng.randint(2, 15)
     numbers = [start + at if rng.random() < 0.98 else rng.randint(1, 99) for at in range(count)]
-    rows = ", ".join(f"({', '.join(value.replace('{}', str(n)) for value in shape)})" for n in numbers)
+    shapes = [shape] if rng.random() < 0.6 else [shape, [rng.choice(VALUES[name]) for name in names]]
+    rows = ", ".join(f"({', '.join(value.replace('{}', str(n)) for value in rng.choice(shapes))})" for n in numbers)
     verb = rng.choice(("INSERT", "INSERT", "INSERT IGNORE", "REPLACE"))
     end = rng.choice(("", "", " ON DUPLICATE KEY UPDATE n = VALUES(n) + 1, s = 'dup'")) if verb == "INSERT" else ""
     return f"{verb} INTO {table} ({', '.join(names)}) VALUES {rows}{end}"
@@ -110,7 +111,7 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
 
 @pytest.fixture
 def by_rows(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(insert, "uses_only_literals", lambda _: False)
+    monkeypatch.setattr(planning, "try_read_token_rows", lambda _: None)
     monkeypatch.setattr(executor, "try_read_rows", lambda *_: None)
 
 
@@ -121,7 +122,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
     def switch() -> Counter[str]:
         monkeypatch.undo()
         used: Counter[str] = Counter()
-        for kind, method in ((ValuesEvaluator, "evaluate"), (insert.InsertPlan, "run_literals")):
+        for kind, method in ((ValuesEvaluator, "evaluate"), (scanned_insert.ScannedInsert, "run")):
 
             async def counted(*arguments: Any, name: str = kind.__name__, real: Any = getattr(kind, method)) -> Any:
                 found = await real(*arguments)
@@ -129,7 +130,7 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
                 return found
 
             monkeypatch.setattr(kind, method, counted)
-        monkeypatch.setattr(insert, "MIN_BATCH_ROWS", 2)
+        monkeypatch.setattr(scanned_insert, "MIN_BATCH_ROWS", 2)
         monkeypatch.setattr(executor, "cut", lambda _: None)
         for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
             monkeypatch.setattr(executor, name, 40)
@@ -146,7 +147,7 @@ def test_bulk_path_matches_row_path(seed: int, tmp_path: Path, as_columns: Calla
     found = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for mine, wanted in zip(found, expected, strict=True):
         assert mine == wanted
-    assert used["ValuesEvaluator", True]
+    assert used["ScannedInsert", True]
 
 
 def test_only_volatile_functions_differ_per_row(tmp_path: Path, as_columns: Callable[[], Counter[str]]) -> None:
@@ -165,7 +166,7 @@ def test_only_volatile_functions_differ_per_row(tmp_path: Path, as_columns: Call
         await rows(f"INSERT INTO t VALUES {listed}")
         alone = ", ".join(f"({n}, UUID(), NOW(6), 1)" for n in range(25, 45))
         await rows(f"INSERT INTO t (id, u, at, last) VALUES {alone}")
-        assert used["ValuesEvaluator", True]
+        assert used["ScannedInsert", True]
         for first in (5, 25):
             run_sql = (
                 "SELECT COUNT(DISTINCT u), COUNT(DISTINCT r), COUNT(DISTINCT at), MIN(last), MAX(last) FROM t WHERE id"

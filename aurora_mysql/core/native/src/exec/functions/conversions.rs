@@ -17,7 +17,7 @@ pub enum Conversion {
     Bool,
     /// Rounds to the nearest BIGINT.
     Int,
-    /// These reinterpret the 64 bits of an integer.
+    /// These reinterpret the 64 bits of an integer. `Unsigned` also rounds other numbers.
     Signed,
     Unsigned,
     /// A text that is compared with an exact number: exactly if it is an integer or a short decimal.
@@ -58,6 +58,12 @@ pub fn call<'a>(conversion: Conversion, arguments: &[Value<'a>], environment: &E
         }
         (To::Signed, Int(number)) => Int((number as i64).into()),
         (To::Unsigned, Int(number)) => Int((number as u64).into()),
+        (To::Unsigned, Text(text)) => Int(str::from_utf8(text).ok()?.parse::<u64>().ok()?.into()),
+        (To::Unsigned, Float(number)) => Int((number.round_ties_even() as i64 as u64).into()),
+        (To::Unsigned, _) => {
+            let number = Decimal::from_value(value)?.round(0, Rounding::Nearest)?.units;
+            Int((number.clamp(i64::MIN.into(), u64::MAX.into()) as u64).into())
+        }
         (To::Number, Text(text)) => match Decimal::from_value(value)? {
             Decimal { units, scale: 0 } if i64::try_from(units).is_ok() => Int(units),
             number => number.to_value(arena).filter(|_| text.len() <= EXACT_DIGITS)?,

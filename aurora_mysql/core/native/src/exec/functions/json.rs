@@ -1,6 +1,7 @@
 //! JSON functions on normalized documents, in which every value is spelled in one way and can be cut out as text.
 //!
-//! Documents with type tags (see `catalog/values/json_tags.py`), and paths with wildcards, are left to Python.
+//! A type tag (see `catalog/values/json_tags.py`) is a part of its value's text. Comparisons of such values, and paths
+//! with wildcards, are left to Python.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -8,8 +9,12 @@ use std::ops::Range;
 use serde::Deserialize;
 
 use super::Environment;
+use super::json_text::{self, TAG_UNIT};
 use crate::exec::decimal::Decimal;
+use crate::exec::temporal::{parse_time, to_date, to_microseconds};
 use crate::inverted::elements::ElementType;
+use crate::literal_kinds::split_decimal;
+use crate::literals::parse;
 use crate::value::Value;
 use crate::value::Value::{Int, Null, Text};
 
@@ -30,11 +35,44 @@ pub enum Function {
     Elements(ElementType),
     /// Compares two scalars of the same type, and returns -1, 0 or 1.
     Compare,
-    /// Changes one value that exists.
+    /// Parses a text, or prints a double.
+    Normalize,
+    /// Returns the text that is read as a number or a date. The flag says that the number must be whole.
+    Scalar(bool),
+    /// Returns the text of a value that JSON_VALUE can cast to a type.
+    Returned(Target),
+    /// Returns an integer, for the search of an index.
+    Integer,
+    /// Takes paths and values in turn. It changes values that exist, and adds members to objects.
     Set,
     Array,
     /// Takes quoted keys and values in turn.
     Object,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Target {
+    Int,
+    Uint,
+    /// A number with fewer digits before its point.
+    Number(usize),
+    Date,
+    Datetime,
+    Time,
+}
+
+impl Target {
+    fn accepts(self, text: &[u8]) -> bool {
+        match self {
+            Self::Int => parse::<i64>(text).is_some(),
+            Self::Uint => parse::<u64>(text).is_some(),
+            Self::Number(digits) => split_decimal(text).is_some_and(|(_, whole, _)| whole.len() < digits),
+            Self::Date => text.len() == "2000-01-01".len() && to_date(Text(text)).is_some(),
+            Self::Datetime => to_microseconds(Text(text)).is_some(),
+            Self::Time => parse_time(text).is_some(),
+        }
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -47,22 +85,46 @@ enum Step<'a> {
 type Child<'a> = (&'a [u8], Range<usize>);
 
 pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Environment<'a>) -> Option<Value<'a>> {
-    let read =
-        |value: &Value<'a>| if let Text(text) = *value { Some(text).filter(|_| !text.contains(&b'\r')) } else { None };
+    use Function::{Compare, Contains, Elements, MemberOf, Overlaps};
+    if let (Function::Normalize, &[Value::Float(number)]) = (function, arguments) {
+        return environment.make_text(json_text::format_number(number)?);
+    }
+    let compares = matches!(function, Contains | MemberOf | Overlaps | Elements(_) | Compare);
+    let read = |value: &Value<'a>| match *value {
+        Text(text) if !(compares && text.contains(&b'\r')) => Some(text),
+        _ => None,
+    };
     let texts = arguments.iter().map(read).collect::<Option<Vec<_>>>()?;
+    let read_scalar = |document| match strip_tags(document, environment) {
+        [b'"', text @ .., b'"'] | text => Some(text).filter(|text| !text.contains(&b'\\')),
+    };
     Some(match (function, &texts[..]) {
-        (Function::Text, &[document]) => Text(document),
-        (Function::Quote, &[text]) if !text.iter().any(|byte| matches!(byte, ..0x20 | b'"' | b'\\' | 0x7f)) => {
-            environment.make_text([b"\"", text, b"\""].concat())?
+        (Function::Text, &[document]) => Text(strip_tags(document, environment)),
+        (Function::Quote, &[text]) => {
+            let mut quoted = Vec::with_capacity(text.len() + 2);
+            json_text::quote(Some(text).filter(|text| text.len() <= environment.max_string_bytes)?, &mut quoted)?;
+            environment.make_text(quoted)?
         }
-        (Function::Unquote, &[document]) => match document {
-            [b'"', ..] if document.contains(&b'\\') => {
+        (Function::Normalize, &[text]) => environment.make_text(json_text::normalize(text)?)?,
+        (Function::Scalar(_), &[b"true"]) => Text(b"1"),
+        (Function::Scalar(_), &[b"false"]) => Text(b"0"),
+        (Function::Scalar(is_whole), &[document]) if !is_whole || is_plain_scalar(document) => {
+            Text(read_scalar(document)?)
+        }
+        (Function::Returned(target), &[document]) if !document.starts_with(&TAG_UNIT.repeat(2)) => {
+            Text(read_scalar(document).filter(|text| target.accepts(text))?)
+        }
+        (Function::Integer, &[document]) => Int(parse(document)?),
+        (Function::Unquote, &[document]) => match strip_tags(document, environment) {
+            document @ [b'"', ..] if document.contains(&b'\\') => {
                 environment.make_text(serde_json::from_slice::<String>(document).ok()?)?
             }
             [b'"', text @ .., b'"'] => Text(text),
-            _ => Text(document),
+            document => Text(document),
         },
-        (Function::Extract, &[document, path]) => find(document, path)?.map_or(Null, |span| Text(&document[span])),
+        (Function::Extract, &[document, path]) => {
+            find(document, &parse_path(path)?)?.map_or(Null, |span| Text(&document[span]))
+        }
         (Function::Length, &[document]) => Int(list_children(document).map_or(1, |children| children.len() as i128)),
         (Function::Contains | Function::MemberOf | Function::Overlaps, &[first, second]) => {
             let is_array = |document: &[u8]| document.trim_ascii_start().starts_with(b"[");
@@ -78,9 +140,9 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         }
         (Function::Elements(element_type), &[document]) => environment.make_text(element_type.convert(document)?)?,
         (Function::Compare, &[left, right]) => Int(compare_scalars(left, right)? as i128),
-        (Function::Set, &[document, path, value]) if is_plain_scalar(value) => {
-            let span = find(document, path)??;
-            environment.make_text([&document[..span.start], value, &document[span.end..]].concat())?
+        (Function::Set, &[document, ref changes @ ..]) => {
+            let apply = |document: Vec<u8>, [path, value]: &[&[u8]; 2]| set(&document, path, value);
+            environment.make_text(changes.as_chunks().0.iter().try_fold(document.to_vec(), apply)?)?
         }
         (Function::Array, _) if texts.iter().all(|text| is_shallow(text)) => {
             environment.make_text([b"[", &texts.join(&b", "[..])[..], b"]"].concat())?
@@ -97,6 +159,32 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         }
         _ => return None,
     })
+}
+
+fn strip_tags<'a>(document: &'a [u8], environment: &Environment<'a>) -> &'a [u8] {
+    if !document.contains(&b'\r') {
+        return document;
+    }
+    // A normalized document has these bytes only in its tags.
+    let text: Vec<_> = document.iter().copied().filter(|byte| !TAG_UNIT.contains(byte)).collect();
+    environment.arena.alloc_slice_copy(&text)
+}
+
+fn set(document: &[u8], path: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    let steps =
+        parse_path(path).filter(|steps| steps.len() < 10 && is_shallow(value) && path.len() <= json_text::MAX_BYTES)?;
+    if let Some(span) = find(document, &steps)? {
+        return Some([&document[..span.start], value, &document[span.end..]].concat());
+    }
+    let [parent @ .., Step::Key(key)] = &steps[..] else { return None };
+    let object = find(document, parent)?.filter(|span| document[span.start] == b'{')?;
+    let members =
+        list_children(&document[object.clone()]).filter(|all| all.iter().all(|(key, _)| !key.contains(&b'\\')))?;
+    let previous = members.iter().rfind(|(other, _)| (other.len(), other) < (key.len(), key));
+    let (before, after) = document.split_at(object.start + previous.map_or(1, |(_, span)| span.end));
+    let comma = |is_needed| if is_needed { &b", "[..] } else { b"" };
+    let (leading, trailing) = (comma(previous.is_some()), comma(previous.is_none() && !members.is_empty()));
+    Some([before, leading, b"\"", key, b"\": ", value, trailing, after].concat())
 }
 
 /// Returns true if a document is far from the limit on nesting.
@@ -149,10 +237,10 @@ fn compare_scalars(left: &[u8], right: &[u8]) -> Option<Ordering> {
     }
 }
 
-/// Returns the position of the value at a path, `Some(None)` if there is none, or `None` for an unusual path.
-fn find(document: &[u8], path: &[u8]) -> Option<Option<Range<usize>>> {
+/// Returns the position of the value at a path, `Some(None)` if there is none, or `None` for an unusual document.
+fn find(document: &[u8], path: &[Step]) -> Option<Option<Range<usize>>> {
     let mut span = 0..document.len();
-    for step in parse_path(path)? {
+    for &step in path {
         let value = &document[span.clone()];
         let child = match (step, value.first()?) {
             (Step::Key(wanted), b'{') => list_children(value)?.into_iter().find(|(key, _)| *key == wanted),

@@ -7,6 +7,7 @@ pub mod conversions;
 mod date_format;
 mod dates;
 pub mod json;
+pub mod json_text;
 mod like;
 mod math;
 mod spatial;

@@ -1,0 +1,175 @@
+//! Folds the repeated parts of a statement, so that one plan serves any number of them.
+//!
+//! The rows of VALUES, the items of IN and the branches of CASE are replaced by one of each form. The result is a short,
+//! ordinary statement: the *sample*. `sql/executor/folded_statements.py` plans it, after the tokenizer and the parser
+//! have confirmed what this scan has found.
+
+mod runs;
+
+use bumpalo::Bump;
+
+use crate::literals::{Query, is_end, skip_comments, split_while};
+use crate::text_rows::values_list::{self, Options, ValuesList};
+use crate::transaction::MAX_ENDED_ROWS;
+use crate::value::Value;
+use runs::{Run, RunKind};
+
+/// Separates the parts of a key. It occurs in no key of a `Query`.
+const SEPARATOR: u8 = 0xfe;
+/// A sample may have this much text, apart from its literals.
+const MAX_KEY_BYTES: usize = 32 << 10;
+
+pub struct Folded<'a> {
+    pub key: Vec<u8>,
+    pub sample: &'a [u8],
+    /// The values of the sample's placeholders.
+    pub bound: &'a [Value<'a>],
+    pub literals: Vec<Value<'a>>,
+    /// See `Query::has_unusual_spelling`. Only the literals of select lists count.
+    pub has_unusual_spelling: bool,
+    pub runs: Vec<Run<'a>>,
+    pub values: Option<ValuesList<'a>>,
+}
+
+impl<'a> Folded<'a> {
+    /// Returns true if all literals pass a test, which also gets the position of their counterpart in the sample.
+    pub fn test_literals(&self, test: impl Fn(usize, Value) -> bool) -> bool {
+        let test_rows = |list: &ValuesList| {
+            let mut cells =
+                (0..list.rows.len()).flat_map(|row| list.rows.get_row(row).take(list.sample_width).enumerate());
+            cells.all(|(at, (kind, data))| {
+                Some(kind.to_value(data)).filter(|it| !it.is_null()).is_none_or(|it| test(at, it))
+            })
+        };
+        self.literals.iter().enumerate().all(|(at, &value)| test(at, value))
+            && self.runs.iter().all(|run| run.list_literals().all(|(at, value)| test(at, value)))
+            && self.values.iter().all(test_rows)
+    }
+
+    /// Returns the sample's literals, with each packed run in place of its first one. The rows of VALUES follow them.
+    pub fn to_parameters(&self, arena: &'a Bump) -> Vec<Value<'a>> {
+        let mut parameters = self.literals.clone();
+        for run in &self.runs {
+            parameters[run.starts[0]] = Value::Bytes(arena.alloc_slice_copy(&run.pack()));
+        }
+        if let Some(ValuesList { rows, .. }) = &self.values {
+            parameters.push(Value::Int(rows.len() as i128));
+            let cells = (0..rows.len()).flat_map(|row| rows.get_row(row));
+            parameters.extend(cells.map(|(kind, data)| kind.to_value(arena.alloc_slice_copy(data))));
+        }
+        parameters
+    }
+}
+
+/// Returns `None` if a statement has nothing to fold. A prepared statement has `bound` values.
+pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, arena: &'a Bump) -> Option<Folded<'a>> {
+    let mut folder = Folder { rest: skip_comments(sql).trim_ascii_start(), ..Folder::default() };
+    folder.query.bound = bound.unwrap_or_default();
+    folder.layout.extend([SEPARATOR, bound.is_some().into()]);
+    let (verb, mut runs, mut values) = (split_while(folder.rest, u8::is_ascii_alphabetic).0, Vec::new(), None);
+    if is_one_of(verb, &["INSERT", "REPLACE"]) {
+        values = Some(folder.fold_rows()?);
+    } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) {
+        runs = folder.fold_runs(arena).filter(|runs| !runs.is_empty())?;
+    } else {
+        return None;
+    }
+    folder.bound.extend_from_slice(folder.query.bound);
+    folder.sample.extend_from_slice(folder.rest);
+    let (sample, bound) = (&*arena.alloc_slice_copy(&folder.sample), &*arena.alloc_slice_copy(&folder.bound));
+    let query = Query::parse_bound(sample, bound).filter(|it| it.bound.is_empty() && it.key.len() <= MAX_KEY_BYTES)?;
+    let (literals, key): (Vec<_>, _) = (query.copy_values(arena).collect(), [&query.key[..], &folder.layout].concat());
+    let has_unusual_spelling = folder.has_unusual_spelling;
+    (literals.len() == folder.count_literals()).then_some(Folded {
+        key,
+        sample,
+        bound,
+        literals,
+        has_unusual_spelling,
+        runs,
+        values,
+    })
+}
+
+#[derive(Default)]
+struct Folder<'a> {
+    /// The unread text.
+    rest: &'a [u8],
+    /// Reads the tokens that are not folded.
+    query: Query<'a>,
+    sample: Vec<u8>,
+    bound: Vec<Value<'a>>,
+    /// The number of the sample's literals that `query` lacks.
+    folded_literals: usize,
+    /// Tells apart the statements that have the same sample.
+    layout: Vec<u8>,
+    has_unusual_spelling: bool,
+}
+
+impl<'a> Folder<'a> {
+    fn count_literals(&self) -> usize {
+        self.query.iter_values().len() + self.folded_literals
+    }
+
+    /// Copies the next token to the sample, and returns it.
+    fn copy_token(&mut self) -> Option<&'a [u8]> {
+        let bound = self.query.bound;
+        let token = self.rest.split_off(..self.query.read_token(self.rest)?)?;
+        self.sample.extend_from_slice(token);
+        self.bound.extend_from_slice(&bound[..bound.len() - self.query.bound.len()]);
+        (self.query.key.len() <= MAX_KEY_BYTES).then_some(token)
+    }
+
+    fn is_at_end(&self) -> bool {
+        matches!(self.rest, [] | [b';' | b'/' | b'-' | b'#', ..]) && is_end(self.rest)
+    }
+
+    fn fold_rows(&mut self) -> Option<ValuesList<'a>> {
+        loop {
+            let token = self.copy_token().filter(|token| !is_one_of(token, &["SELECT", "SET", "UPDATE"]))?;
+            if is_one_of(token, &["VALUES", "VALUE"]) && self.rest.trim_ascii_start().starts_with(b"(") {
+                break;
+            }
+        }
+        let options = Options { max_rows: MAX_ENDED_ROWS, has_surrogates: false };
+        let list = values_list::read(self.rest, self.query.bound, options).filter(|_| self.count_literals() == 0)?;
+        (self.rest, self.query.bound, self.folded_literals) = (list.rest, list.bound, list.sample_width);
+        self.sample.extend_from_slice(&list.sample);
+        self.bound.extend_from_slice(&list.sample_bound);
+        // An INSERT of one row has a digest of its own.
+        self.layout.push((list.rows.len() > 1).into());
+        while !self.is_at_end() {
+            self.copy_token()?;
+        }
+        Some(list)
+    }
+
+    /// Folds the lists and the branches, apart from those of a select list, which name its columns.
+    fn fold_runs(&mut self, arena: &'a Bump) -> Option<Vec<Run<'a>>> {
+        let (mut runs, mut previous, mut depth) = (Vec::new(), &b""[..], 0);
+        // The depth of the outermost select list around the token, and whether a CASE awaits its first branch.
+        let (mut select_depth, mut is_in_case) = (None, false);
+        while !self.is_at_end() {
+            let (token, mut kind) = (self.copy_token()?, None);
+            match token {
+                [space] if space.is_ascii_whitespace() => continue,
+                b"(" => (depth, kind) = (depth + 1, is_one_of(previous, &["IN"]).then_some(RunKind::Items)),
+                b")" => (depth, select_depth) = (depth - 1, select_depth.filter(|&outer| outer < depth)),
+                _ if is_one_of(token, &["SELECT"]) => select_depth = select_depth.or(Some(depth)),
+                _ if is_one_of(token, &["FROM"]) => select_depth = select_depth.filter(|&outer| outer < depth),
+                _ if is_one_of(token, &["CASE"]) => is_in_case = true,
+                _ if is_one_of(token, &["WHEN"]) => kind = std::mem::take(&mut is_in_case).then_some(RunKind::Branches),
+                _ => {}
+            }
+            self.has_unusual_spelling |= std::mem::take(&mut self.query.has_unusual_spelling) && select_depth.is_some();
+            runs.extend(kind.filter(|_| select_depth.is_none()).and_then(|kind| self.try_fold_run(kind, arena)));
+            previous = token;
+        }
+        Some(runs)
+    }
+}
+
+#[inline]
+fn is_one_of(token: &[u8], words: &[&str]) -> bool {
+    words.iter().any(|word| token.eq_ignore_ascii_case(word.as_bytes()))
+}

@@ -1,0 +1,142 @@
+//! Reads a *run*: the items of IN or the branches of CASE, which are its *units*.
+//!
+//! Units have the same form if they differ only in literals of the same type.
+
+use bumpalo::Bump;
+
+use super::{Folder, SEPARATOR, is_one_of};
+use crate::literal_kinds::measure;
+use crate::literals::Query;
+use crate::value::Value;
+
+const MAX_FORMS: usize = 32;
+const MAX_UNIT_TOKENS: usize = 200;
+/// A program would exceed its limit of work on a run that has more packed values.
+const MAX_PACKED_VALUES: usize = 30_000;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum RunKind {
+    Items,
+    Branches,
+}
+
+pub struct Run<'a> {
+    /// The position among the sample's literals at which each of its units starts, and at which the last one ends.
+    pub starts: Vec<usize>,
+    /// The literals of each unit, and the number of the sample's unit that has its form.
+    units: Vec<(usize, &'a [Value<'a>])>,
+    /// The most literals of a unit.
+    width: usize,
+}
+
+impl<'a> Run<'a> {
+    /// Returns each literal with the position of its counterpart in the sample.
+    pub fn list_literals(&self) -> impl Iterator<Item = (usize, Value<'a>)> {
+        self.units.iter().flat_map(|&(form, literals)| (self.starts[form]..).zip(literals.iter().copied()))
+    }
+
+    /// Encodes the units as rows of one width: the number of the form, and the literals.
+    pub fn pack(&self) -> Vec<u8> {
+        let mut data = Vec::with_capacity(16 * self.units.len());
+        for &(form, literals) in &self.units {
+            Value::Int(form as i128).write(&mut data);
+            (0..self.width).for_each(|at| literals.get(at).unwrap_or(&Value::Null).write(&mut data));
+        }
+        data
+    }
+}
+
+/// The first unit that has a key.
+struct Form<'a> {
+    key: Vec<u8>,
+    text: &'a [u8],
+    bound: &'a [Value<'a>],
+    literal_count: usize,
+}
+
+impl<'a> Folder<'a> {
+    /// Folds the run that follows its opening parenthesis or its first WHEN. Returns `None` without any effect.
+    pub(super) fn try_fold_run(&mut self, kind: RunKind, arena: &'a Bump) -> Option<Run<'a>> {
+        let (mut rest, mut shape, mut forms, mut units) = (self.rest, Query::default(), Vec::<Form>::new(), Vec::new());
+        let separator = if kind == RunKind::Items { "," } else { "WHEN" };
+        shape.bound = self.query.bound;
+        loop {
+            let bound = shape.bound;
+            rest = rest.trim_ascii_start();
+            let (length, end) = read_unit(&mut shape, rest, kind).filter(|_| units.len() < MAX_PACKED_VALUES)?;
+            let (text, literals) = (rest.split_off(..length)?, &*arena.alloc_slice_fill_iter(shape.copy_values(arena)));
+            // The type of a decimal has its numbers of digits.
+            let sizes = literals.iter().filter(|it| matches!(it, Value::Decimal(_))).filter_map(|&it| measure(it));
+            sizes.for_each(|(whole, scale)| shape.key.extend([SEPARATOR, whole as u8, scale as u8]));
+            let form = forms.iter().position(|form| form.key == shape.key).unwrap_or_else(|| {
+                let bound = &bound[..bound.len() - shape.bound.len()];
+                forms.push(Form { key: shape.key.clone(), text, bound, literal_count: literals.len() });
+                forms.len() - 1
+            });
+            units.push((Some(form).filter(|&form| form < MAX_FORMS)?, literals));
+            if !is_one_of(end, &[separator]) {
+                break;
+            }
+            rest = &rest[end.len()..];
+        }
+        let width = forms.iter().map(|form| form.literal_count).max()?;
+        if units.len() < 2 || width == 0 || units.len() * (width + 1) > MAX_PACKED_VALUES {
+            return None;
+        }
+        // Sorted forms don't depend on the order of the units.
+        let mut order: Vec<_> = (0..forms.len()).collect();
+        order.sort_by_key(|&at| &forms[at].key);
+        for (form, _) in &mut units {
+            *form = order.iter().position(|at| at == form)?;
+        }
+        // IN with one item would be planned as an equality.
+        order.extend((order.len() == 1 && kind == RunKind::Items).then_some(0));
+        (self.rest, self.query.bound) = (rest, shape.bound);
+        Some(Run { starts: self.add_forms(order.iter().map(|&at| &forms[at]), separator), units, width })
+    }
+
+    /// Adds a unit of each form to the sample, and returns `Run::starts`.
+    fn add_forms<'f>(&mut self, forms: impl Iterator<Item = &'f Form<'a>>, separator: &str) -> Vec<usize>
+    where
+        'a: 'f,
+    {
+        let mut starts = vec![self.count_literals()];
+        self.layout.extend(starts[0].to_le_bytes());
+        for form in forms {
+            self.sample.extend(if starts.len() > 1 { separator } else { "" }.bytes());
+            self.sample.extend(b" ".iter().chain(form.text.trim_ascii_end()).chain(b" "));
+            self.bound.extend_from_slice(form.bound);
+            self.layout.extend(form.key.iter().chain(&[SEPARATOR]));
+            self.folded_literals += form.literal_count;
+            starts.push(self.count_literals());
+        }
+        starts
+    }
+}
+
+/// Reads a unit into `shape`. Returns its length, and the token that ends it.
+fn read_unit<'a>(shape: &mut Query<'a>, text: &'a [u8], kind: RunKind) -> Option<(usize, &'a [u8])> {
+    let ends: &[_] = if kind == RunKind::Items { &[",", ")"] } else { &["WHEN", "ELSE", "END"] };
+    let (mut length, mut depth) = (0, 0_usize);
+    shape.clear();
+    shape.key.push(b'('); // A hexadecimal literal may start the unit.
+    for _ in 0..MAX_UNIT_TOKENS {
+        let (rest, key_length) = (&text[length..], shape.key.len());
+        let token = rest.get(..shape.read_token(rest)?)?;
+        match token {
+            [b'0'..=b'9' | b'\'', ..] | b" " => {}
+            _ if depth == 0 && is_one_of(token, ends) => {
+                shape.key.truncate(shape.key[..key_length].trim_ascii_end().len());
+                return (length > 0).then_some((length, token));
+            }
+            b"(" => depth += 1,
+            b")" => depth = depth.checked_sub(1)?,
+            [b'#', ..] | [b'-', b'-', ..] | [b'/', b'*', ..] => return None,
+            // The planner finds a run as the nearest IN or CASE around its literals.
+            _ if is_one_of(token, &["SELECT", "IN", "CASE"]) => return None,
+            _ => {}
+        }
+        length += token.len();
+    }
+    None
+}

@@ -1,0 +1,151 @@
+"""Finds or compiles the statement with which the core can run a command: for its exact text, or else folded."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+
+from aurora_mysql.core import _native
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
+from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.shared_statements import SharedStatements
+from aurora_mysql.session.mysql.statement_state import Statement
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
+from aurora_mysql.sql.context.prepared_statement import Prepared
+from aurora_mysql.sql.context.statement_record import RunningStatement
+from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement
+from aurora_mysql.sql.executor.folded_statements import ClientCommand
+from aurora_mysql.sql.executor.native_statements import NativeStatements
+from aurora_mysql.sql.parse.bound_values import convert_numbers, list_value_kinds
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_CACHED_CHARS, Cut
+from aurora_mysql.sql.parse.tokens.statement import has_invalid_bytes
+from aurora_mysql.sql.result import Value
+
+#: The positions of the flags and of the parameters in COM_STMT_EXECUTE.
+_FLAGS_OFFSET, PARAMETERS_OFFSET = 5, 10
+#: With more parameters, the folded statement is looked for first, because that creates no object for each.
+_MANY_PARAMETERS = 100
+#: These reasons say only that a command has no entry in the text cache.
+_UNCACHED = (PythonReason.NOT_CACHED, PythonReason.TEXT, PythonReason.TOO_LARGE, PythonReason.PARAMETER)
+
+
+class NativeLookup:
+    """Belongs to one session, and remembers what it has found out about the running command."""
+
+    def __init__(self, handler: ResponseWriter, shared: SharedStatements) -> None:
+        self._handler, self._shared = handler, shared
+        #: The statements and the key under which the command was looked for in vain.
+        self._uncompiled: tuple[NativeStatements, Key] | None = None
+        #: Why no folded statement serves the command, and what compiles one if that is due.
+        self._folded_reason: PythonReason | None = None
+        self._compile: Callable[[], Awaitable[PythonReason]] | None = None
+
+    def find_text(
+        self, native: NativeStatements, payload: bytes, sql: str, normalized: Cut | None
+    ) -> PythonReason | None:
+        """Return why the core has no statement for a COM_QUERY, or None if it has one."""
+        self._forget()
+        reason: PythonReason | None = PythonReason.TOO_LARGE if len(sql) > LONGEST_CHARS else PythonReason.TEXT
+        if normalized is not None:
+            reason = self._find_exact_text(native, sql, normalized)
+        return None if reason in _UNCACHED and self._has_folded(native, ClientCommand(payload[1:])) else reason
+
+    def find_prepared(
+        self, native: NativeStatements, payload: bytes, statement: Statement, types: tuple[int, ...]
+    ) -> _native.PreparedText | PythonReason:
+        """Return what serves a COM_STMT_EXECUTE, or why nothing does."""
+        self._forget()
+        prepared, sql, is_long = statement.prepared, statement.sql, len(types) > _MANY_PARAMETERS
+        may_fold = prepared.source.sql_mode == self._handler.ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
+
+        def has_folded() -> bool:
+            execution = payload[_FLAGS_OFFSET:], struct.pack(f"<{len(types)}H", *types)
+            return may_fold and self._has_folded(native, ClientCommand(sql.encode(), execution))
+
+        reason = None if is_long and has_folded() else self._find_exact_prepared(native, payload, prepared, types)
+        if reason is not None and (is_long or reason not in _UNCACHED or not has_folded()):
+            return reason
+        text = native.get_prepared(prepared.make_key(None))
+        if may_fold:
+            text.allow_folding()
+        shared = None if sql in native.preparations else self._shared.find_prepared(sql)
+        if shared is not None and shared.prepared.source == prepared.source:
+            native.preparations.add(sql)
+            native.cache.add_preparation(sql, text, len(types), shared.build_response(0, 0), shared.prepared)
+        self._forget()
+        return text
+
+    async def compile_folded(self) -> None:
+        """Compile the running command's folded statement if that is due. This may need a planning thread."""
+        compile_statement, self._compile = self._compile, None
+        if compile_statement is not None:
+            self._folded_reason = await compile_statement()
+
+    def refine_reason(self, running: RunningStatement) -> None:
+        """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
+        ctx, uncompiled, folded_reason = self._handler.ctx, self._uncompiled, self._folded_reason
+        self._forget()
+        is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
+        may_be_parameter = is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE
+        if may_be_parameter and list_value_kinds(running.params) is None:
+            ctx.python_reason = PythonReason.PARAMETER
+        elif running.errno and (is_uncached or running.command == "Prepare"):
+            ctx.python_reason = PythonReason.ERROR_OR_WARNING
+        elif is_uncached and uncompiled is not None and uncompiled[0].find_known(uncompiled[1]):
+            ctx.python_reason = PythonReason.WARM_UP
+        elif folded_reason is not None and ctx.python_reason in _UNCACHED:
+            ctx.python_reason = folded_reason
+
+    def _forget(self) -> None:
+        self._uncompiled = self._folded_reason = self._compile = None
+
+    def _find_known(self, native: NativeStatements, key: Key) -> KnownStatement | PythonReason:
+        self._uncompiled = native, key
+        return native.find_known(key) or PythonReason.NOT_CACHED
+
+    def _find_exact_text(self, native: NativeStatements, sql: str, normalized: Cut) -> PythonReason | None:
+        key = native.refine(normalized.key, normalized.literals)
+        if (compiled := native.compiled.get(key)) is None:
+            if isinstance(known := self._find_known(native, key), PythonReason):
+                return known
+            if normalized.has_unusual_spelling and known.found is not None and known.found.headings:
+                return PythonReason.TEXT
+            compiled = native.compile(self._handler.ctx, key, known, sql, normalized.literals)
+        elif key is not normalized.key and not isinstance(compiled, PythonReason):
+            native.cache.add(sql, compiled)  # the core keeps only the recent variants
+        return compiled if isinstance(compiled, PythonReason) else None
+
+    def _find_exact_prepared(
+        self, native: NativeStatements, payload: bytes, prepared: Prepared, types: tuple[int, ...]
+    ) -> PythonReason | None:
+        if len(payload) > MAX_CACHED_CHARS:
+            return PythonReason.TOO_LARGE
+        try:
+            values: Sequence[Value] = ()
+            if types:
+                values = read_parameters(Reader(payload, PARAMETERS_OFFSET), len(types), types, {}, "utf-8")[0]
+        except MySQLError:
+            return PythonReason.ERROR_OR_WARNING  # Python reports the error
+        values = convert_numbers(values, prepared.numeric_placeholders)
+        if (kinds := list_value_kinds(values)) is None:
+            return PythonReason.PARAMETER
+        key = native.refine(prepared.make_key(kinds), prepared.values(values))
+        if (compiled := native.compiled.get(key)) is None:
+            if isinstance(known := self._find_known(native, key), PythonReason):
+                return known
+            compiled = native.compile(self._handler.ctx, key, known, prepared, values)
+        if isinstance(compiled, PythonReason):
+            return compiled
+        native.get_prepared(key).add(compiled)  # the core keeps only the recent variants
+        return None
+
+    def _has_folded(self, native: NativeStatements, command: ClientCommand) -> bool:
+        ctx = self._handler.ctx
+        folded = command.fold(native.cache) if ctx.settings.backslash_escapes or b"\\" not in command.sql else None
+        if folded is not None and not folded.is_compiled:
+            self._folded_reason = native.folded.find_obstacle(folded)
+            self._compile = None if self._folded_reason else partial(native.folded.compile, ctx, command, folded)
+        return folded is not None and folded.is_compiled

@@ -1,0 +1,167 @@
+"""Compiles the samples of folded statements, which serve any number of rows, list items or branches.
+
+`core/native/src/folding/` folds a command if no statement is compiled for its exact text. The plan of a sample with
+repetitions never runs in Python, which plans the whole statement if the core declines it.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import NamedTuple
+
+from aurora_mysql.core import _native
+from aurora_mysql.core.types import Folded, Template
+from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_record import StatementShape
+from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
+from aurora_mysql.sql.context.statistics.statement_stats import counter_of
+from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPlan
+from aurora_mysql.sql.executor.caches.text_cache import KnownStatement
+from aurora_mysql.sql.executor.command_output import ResultFormat
+from aurora_mysql.sql.executor.commands import build_command, find_max_byte, require_native_hints
+from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.parse.bound_values import bind
+from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts, name_columns
+from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
+from aurora_mysql.sql.parse.portability.scan import find_form_warnings
+from aurora_mysql.sql.parse.samples import Repetition, Sample
+from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES, same_values
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+from aurora_mysql.sql.parse.tokens.statement import Statement, has_invalid_bytes
+from aurora_mysql.sql.routines.compiled import Link
+from aurora_mysql.sql.statements.dml.insert import InsertPlan
+
+log = logging.getLogger(__name__)
+
+#: A sample is compiled for at most this many combinations of the literals that its plan depends on.
+_MAX_VARIANTS = 32
+#: A prepared statement with fewer placeholders is validated as it is.
+_MIN_FOLDED_PLACEHOLDERS = 16
+
+
+class ClientCommand(NamedTuple):
+    """The text of a statement. A prepared one has the bytes after the id of its COM_STMT_EXECUTE, and the types."""
+
+    sql: bytes
+    execution: tuple[bytes, bytes] | None = None
+
+    def fold(self, cache: _native.StatementCache | None) -> Folded | None:
+        fields = _native.fold_statement(*self, cache) if len(self.sql) <= MAX_NATIVE_BYTES else None
+        return None if fields is None else Folded(*fields)
+
+
+class FoldedStatements:
+    """The folded statements of equivalent sessions."""
+
+    def __init__(self, planning: Planning, cache: _native.StatementCache, results: ResultFormat) -> None:
+        self._planning, self._cache, self._results = planning, cache, results
+        #: For each key that has been seen, the number of its compiled variants, or why it gets no more.
+        self._states: dict[bytes, int | PythonReason] = {}
+        #: Keeps the triggers and the stored functions of the compiled statements alive.
+        self._links: list[Link] = []
+
+    def clear(self) -> None:
+        self._links.clear()
+        self._states.clear()
+
+    def find_obstacle(self, folded: Folded) -> PythonReason | None:
+        """Count an execution that no variant serves. Return why it should not be compiled now, if there is a reason."""
+        if (state := self._states.get(folded.key)) is None:
+            self._planning.memory.add(ENTRY_BYTES + len(folded.key))
+            self._states[folded.key] = 0
+            return PythonReason.WARM_UP
+        return state if isinstance(state, PythonReason) else PythonReason.LITERAL if state >= _MAX_VARIANTS else None
+
+    async def compile(self, ctx: SessionContext, command: ClientCommand, folded: Folded) -> PythonReason:
+        """Add the variant that serves `command` from now on, and return why Python runs it this time. Raises 1317."""
+        warning_count, reason = len(ctx.warnings), PythonReason.WARM_UP
+        try:
+            await self._add_variant(ctx, command, folded)
+        except NotNativeError as error:
+            reason = error.reason
+        except MySQLError:
+            if ctx.kill_query:
+                raise
+            reason = PythonReason.ERROR_OR_WARNING  # the executor reports the error
+        except Exception:
+            log.exception("a folded statement can't be compiled for the native core, and keeps running in Python")
+            reason = PythonReason.ERROR_OR_WARNING
+        del ctx.warnings[warning_count:]
+        if isinstance(count := self._states.get(folded.key), int):
+            # Another execution may have literals without an error.
+            may_retry = reason in (PythonReason.WARM_UP, PythonReason.ERROR_OR_WARNING)
+            self._states[folded.key] = count + 1 if may_retry else reason
+        return reason
+
+    async def _add_variant(self, ctx: SessionContext, command: ClientCommand, folded: Folded) -> None:
+        planning, is_binary = self._planning, command.execution is not None
+        catalog, environment = planning.catalog, planning.environment(ctx)
+        statement = _bind_sample(folded, ctx.settings.sql_mode)
+        statement.sample = sample = Sample(*folded.values or (0, 0), tuple(map(Repetition.from_starts, folded.runs)))
+        cached, params = await planning.plan_any(ctx, statement)
+        require(planning.catalog is catalog and planning.environment(ctx) == environment, PythonReason.WARM_UP)
+        require(cached.plan.cacheable and cached.follows_text, PythonReason.NOT_CACHED)
+        require(not statement.numeric_placeholders, PythonReason.PARAMETER)
+        require(same_values(params, folded.literals), PythonReason.TEXT)
+        require(
+            not sample.row_count or (isinstance(cached.plan, InsertPlan) and cached.plan.takes_rows),
+            PythonReason.CLAUSE,
+        )
+        planning.check_privileges(ctx, cached)
+        planning.memory.add(cached.size_bytes + 3 * len(folded.sample))
+        self._cache.add_variant(folded.key, self._build(ctx, statement, cached, folded, is_binary=is_binary))
+        # The units may differ in a literal that the plan depends on.
+        require((again := command.fold(self._cache)) and again.is_compiled, PythonReason.LITERAL)
+
+    def _build(
+        self, ctx: SessionContext, statement: Statement, cached: CachedPlan, folded: Folded, *, is_binary: bool
+    ) -> _native.Statement:
+        assert statement.sample is not None
+        settings, charset, repetitions = ctx.settings, self._results.charset, statement.sample.repetitions
+        require_native_hints(statement, cached.plan)
+        warnings = find_form_warnings(statement)
+        # Any other warning may belong to a unit, and so depend on their number.
+        require(all("VALUES function" in message for _, message in warnings), PythonReason.ERROR_OR_WARNING)
+        warnings, starts = (*warnings, *cached.hint_warnings), {one.start for one in repetitions}
+        params = [b"" if at in starts else value for at, value in enumerate(folded.literals)]
+        plan, pinned, sized, links = build_command(
+            cached.plan, ctx, params, charset, len(warnings), is_binary=is_binary
+        )
+        columns, header = cached.plan.columns, None
+        pinned |= cached.pinned_params.union(list_used_params(cached.headings, columns or ()))
+        # The binder pins an expression that it has found equal to another, which holds only for the sample.
+        require(not any(pinned.issuperset(one.literals) for one in repetitions), PythonReason.LITERAL)
+        if columns is not None:
+            named = name_columns(columns, cached.headings, folded.literals, literal_texts(statement))
+            header = self._results.encode_header(named)
+        template = Template(
+            tuple(folded.literals),
+            pinned=list(pinned),
+            sized=list(sized | cached.sized_params),
+            names_columns=bool(cached.headings),
+            max_folded_byte=find_max_byte(ctx, charset),
+        )
+        require(not (cached.headings and folded.has_unusual_spelling), PythonReason.TEXT)
+        shape = StatementShape(statement.type, settings.backslash_escapes, settings.ansi_quotes)
+        known = KnownStatement(cached, statement.type, counter_of(statement.type), shape=shape)
+        tag = StatementTag(known.facts, known.counter, folded.sample, warnings, is_folded=True)
+        self._links += links
+        return _native.Statement(plan, tag, template, header, len(warnings))
+
+
+def try_make_probe(statement: Statement, mode: SqlMode) -> Statement | None:
+    """Return the sample of a prepared statement, with 1 for each placeholder. It has the same result columns."""
+    count, text = statement.param_count, statement.text
+    if count < _MIN_FOLDED_PLACEHOLDERS or "\\" in text or has_invalid_bytes(text):
+        return None
+    # No cursor, one iteration, no NULLs, no new types, and the values as TINYINTs.
+    execution = b"\0\1\0\0\0" + bytes((count + 7) // 8 + 1) + b"\1" * count, b"\1\0" * count
+    folded = ClientCommand(text.encode(), execution).fold(None)
+    return None if folded is None else _bind_sample(folded, mode)
+
+
+def _bind_sample(folded: Folded, mode: SqlMode) -> Statement:
+    (statement,) = split_in_mode(folded.sample, mode)
+    return bind(statement, folded.bound) if statement.param_count else statement

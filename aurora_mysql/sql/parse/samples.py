@@ -1,0 +1,65 @@
+"""Describes a *sample*: a statement whose rows, list items or branches stand for any number of the same forms.
+
+`core/native/src/folding/` and `core/native/src/text_rows/values_list.rs` make samples.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from aurora_mysql.errors import unsupported
+
+#: The meta key of the root that has its `Sample`.
+SAMPLE = "sample"
+#: The meta key of an IN or a CASE that has its `Repetition`, and of the literals within that.
+REPETITION = "repetition"
+
+
+class Repetition(NamedTuple):
+    """The items of IN or the branches of CASE. Each of the sample's `forms` has the literals with some indexes.
+
+    The parameter `start` has the units of an execution as encoded rows: the number of a form, and the unit's literals.
+    """
+
+    forms: tuple[range, ...]
+
+    @classmethod
+    def from_starts(cls, starts: Sequence[int]) -> Repetition:
+        return cls(tuple(range(*pair) for pair in pairwise(starts)))
+
+    @property
+    def start(self) -> int:
+        return self.forms[0].start
+
+    @property
+    def literals(self) -> range:
+        return range(self.start, self.forms[-1].stop)
+
+    @property
+    def row_width(self) -> int:
+        return 1 + max(map(len, self.forms))
+
+
+class Sample(NamedTuple):
+    """The numbers of rows and of literals in the sample of a VALUES list, or the repetitions of another statement."""
+
+    row_count: int = 0
+    row_literals: int = 0
+    repetitions: tuple[Repetition, ...] = ()
+
+
+def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:
+    """Mark the nodes of a sample. Raises 1235 if the parser has read a repetition differently than the core."""
+    tree.meta[SAMPLE] = sample
+    for repetition in sample.repetitions:
+        node = literals[repetition.start].find_ancestor(exp.In, exp.Case) if repetition.start < len(literals) else None
+        units = () if node is None else node.args.get("ifs") or node.expressions
+        found = [sorted(part.meta["param"] for part in unit.walk() if "param" in part.meta) for unit in units]
+        if node is None or found != list(map(list, repetition.forms)):
+            raise unsupported("folding this list")
+        for marked in (node, *(literals[at] for at in repetition.literals)):
+            marked.meta[REPETITION] = repetition

@@ -1,0 +1,84 @@
+"""Finds out whether the units of a repetition compare one key with constants, so that they can be looked up."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.parse.samples import Repetition
+from aurora_mysql.sql.plan.dependencies import Dependencies, resolve
+
+
+class KeyPart(NamedTuple):
+    """`values` has the constant of each form."""
+
+    subject: Expr
+    values: tuple[Expr, ...]
+    collation: str | None
+
+
+class RepeatedKeys(NamedTuple):
+    repetition: Repetition
+    parts: tuple[KeyPart, ...]
+
+
+def list_tests(condition: tree.InList | tree.RepeatedOr) -> Sequence[Expr]:
+    """Return the condition of each form."""
+    if isinstance(condition, tree.RepeatedOr):
+        return condition.operands
+    subject, *items = condition.operands
+    return [
+        tree.Comparison(condition.type, (subject, one), operator="=", collation=condition.collation) for one in items
+    ]
+
+
+def find_repeated_keys(condition: Expr) -> RepeatedKeys | None:
+    if isinstance(condition, tree.InList | tree.RepeatedOr) and condition.repetition is not None:
+        return match_keys(list_tests(condition), condition.repetition)
+    return None
+
+
+def match_keys(tests: Sequence[Expr], repetition: Repetition) -> RepeatedKeys | None:
+    """Return the keys if the conditions of all forms are the same equalities, apart from their constants."""
+    rows, parts = [list(_split(test)) for test in tests], []
+    if len(set(map(len, rows))) > 1:
+        return None
+    for column in zip(*rows, strict=True):
+        equalities = [one for one in column if isinstance(one, tree.Comparison) and one.operator == "="]
+        values = tuple(one.operands[1] for one in equalities)
+        # A comparison with NULL converts nothing, and is NULL for any subject.
+        typed = [one for one in equalities if one.operands[1].type.kind != "null"]
+        if not typed or len(equalities) < len(column) or Dependencies().find_all(values):
+            return None
+        subject, collation = typed[0].operands[0], typed[0].collation
+        if _varies(subject) or not all(
+            one.collation == collation and _is_same(one.operands[0], subject) for one in typed
+        ):
+            return None
+        parts.append(KeyPart(subject, values, collation))
+    return RepeatedKeys(repetition, tuple(parts))
+
+
+def _split(test: Expr) -> Iterator[Expr]:
+    test = resolve(test, {})
+    yield from (part for one in test.operands for part in _split(one)) if isinstance(test, tree.And) else (test,)
+
+
+def _varies(subject: Expr) -> bool:
+    """Return True if the value may differ between the units."""
+    is_volatile = isinstance(subject, tree.PythonCall) and subject.is_volatile
+    return (
+        is_volatile or isinstance(subject, tree.RepeatedParameter | tree.Random) or any(map(_varies, subject.operands))
+    )
+
+
+def _is_same(one: Expr, other: Expr) -> bool:
+    one, other = resolve(one, {}), resolve(other, {})
+    if isinstance(one, tree.ColumnRef) and isinstance(other, tree.ColumnRef):
+        return (one.source, one.position) == (other.source, other.position)
+    if one is not other and isinstance(one, tree.Call) and isinstance(other, tree.Call):
+        is_alike = (one.opcode, len(one.operands)) == (other.opcode, len(other.operands))
+        return is_alike and all(map(_is_same, one.operands, other.operands))
+    return one is other

@@ -1,0 +1,137 @@
+"""Test that one plan in the core serves any number of rows, list items and branches, with Python's answers."""
+
+from __future__ import annotations
+
+import datetime as dt
+import random
+import re
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+
+import pytest
+
+from tests.support.local_server import query
+from tests.support.native_twins import Literal, Twins, run_twins
+
+VALUES: dict[str, Callable[[random.Random], Literal]] = {
+    "i": lambda rng: rng.randint(1, 60),
+    "n": lambda rng: -rng.randint(1, 9),
+    "k": lambda rng: rng.randint(0, 4),
+    "q": lambda rng: str(rng.randint(1, 60)),
+    "d": lambda rng: Decimal(rng.randint(100, 999)).scaleb(-2),
+    "f": lambda rng: rng.randint(1, 40) / 4,
+    "s": lambda rng: rng.choice(["s", "S", "é'\\"]) + str(rng.randint(1, 60)),
+    "t": lambda rng: dt.date(2024, 1, rng.randint(1, 28)),
+    "b": lambda rng: bytes([255, rng.randint(1, 60)]),
+    "j": lambda rng: rng.choice(['{"bb":1,"a":[1.50,1e2,null],"bb":"\\u00e9\\n"}', " -7 ", "[]", '"x"']),
+    "0": lambda _: None,
+}
+#: <<separator|form|form...>> is repeated, and $ stands for one of the `VALUES`.
+STATEMENTS = [
+    "SELECT id, k + 1 FROM t WHERE id IN (<<, |$i|$n|$0>>) AND k < $i LIMIT 20",
+    "SELECT id FROM t WHERE id IN (<<,|$q>>) OR k IN (<<,|$i>>) FOR UPDATE",
+    "SELECT id FROM t WHERE s IN (<<,|$s>>)",
+    "SELECT id FROM t WHERE b IN (<<,|$b>>)",
+    "SELECT id FROM t WHERE at IN (<<,|$t>>) AND d NOT IN (<<,|$d|$i>>)",
+    "SELECT id FROM t WHERE (k NOT IN (<<,|$i|$0>>)) IS NULL",
+    "SELECT id FROM t WHERE (k, s) IN (<<,|($k, $s)|($0, $s)>>) ORDER BY id",
+    "SELECT id FROM t WHERE (k, id) NOT IN (<<,|($k, $i)|($0, $i)>>)",
+    "SELECT * FROM (SELECT k, COUNT(*) FROM t GROUP BY k) g WHERE k IN (<<,|$i>>)",
+    "SELECT t.id FROM t LEFT JOIN t u ON u.id = t.k AND u.id IN (<<,|$i>>) WHERE u.id IS NULL",
+    "SELECT id FROM t WHERE id < 50 ORDER BY CASE id << |WHEN $i THEN $i>> END, id",
+    "SELECT /*+ MAX_EXECUTION_TIME(9000) INDEX(t k) */ id FROM t WHERE k IN (<<,|$i>>)",
+    "SELECT /*+ SET_VAR(sort_buffer_size = 16M) */ id FROM t WHERE id = $i",
+    "UPDATE t SET d = CASE << |WHEN (t.id = $i) THEN $d|WHEN (t.id = $i) THEN $n|WHEN (t.id = $i) THEN $0>> ELSE d END,"
+    " j = CASE << |WHEN (id = $i) THEN $j>> ELSE NULL END WHERE id IN (<<,|$i>>)",
+    "UPDATE t SET s = CASE << |WHEN id > $i AND k = $k THEN CONCAT('s', $i)>> ELSE s END WHERE id < 40",
+    "UPDATE t SET b = CASE s << |WHEN $s THEN $b>> ELSE b END WHERE id < 40",
+    "UPDATE t SET b = $b, j = $j WHERE b = $b",
+    "INSERT INTO t (k, s, d, at) VALUES <<,|($n, $0, $f, CURDATE())|(DEFAULT, UPPER($s), $d, $t)|(TRUE, $s, 1, NULL)>>",
+    "INSERT INTO t (id, b, j) VALUES <<,|($i, $b, $j)|($i, x'41', $0)>> ON DUPLICATE KEY UPDATE k=k+$k, j = VALUES(j)",
+    "REPLACE t (id, k) VALUES <<,|($n, $i * $k)>>",
+    "INSERT INTO t (k, b) VALUES ($n, $b)",
+    "INSERT INTO t SET k = $n, b = $b",
+    "DELETE FROM t WHERE (k, s) IN (<<,|($k, $s)>>)",
+]
+
+
+@pytest.fixture(scope="module")
+def twins(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Twins]:
+    rows = (
+        f"({n}, NULLIF({n % 6}, 5), 's{n}',{n / 4},'2024-01-{n % 9 + 11}', 0xff{n:02x}, NULL)" for n in range(1, 61)
+    )
+    with run_twins(tmp_path_factory.mktemp("folded")) as pair:
+        pair.set_up(
+            "CREATE TABLE t (id INT PRIMARY KEY AUTO_INCREMENT, k INT DEFAULT 3, s VARCHAR(20), d DECIMAL(6,2),"
+            " at DATE, b VARBINARY(8), j JSON, KEY k (k, s), KEY (s), KEY (b))",
+            f"INSERT INTO t VALUES {','.join(rows)}",
+            "SELECT * FROM t WHERE id = 1",
+        )
+        yield pair
+
+
+def expand(pattern: str, rng: random.Random, count: int) -> tuple[str, list[Literal]]:
+    def repeat(match: re.Match[str]) -> str:
+        separator, *forms = match[1].split("|")
+        return separator.join(rng.sample(forms * count, len(forms) * count))
+
+    text = re.sub("<<(.*?)>>", repeat, pattern)
+    return re.sub(r"\$.", "?", text), [VALUES[kind](rng) for kind in re.findall(r"\$(.)", text)]
+
+
+@pytest.mark.parametrize("is_binary", [False, True])
+@pytest.mark.parametrize("pattern", STATEMENTS)
+def test_new_counts_run_in_the_core(twins: Twins, pattern: str, is_binary: bool) -> None:
+    rng = random.Random(f"{pattern}{is_binary}")
+    were_native = [twins.compare(*expand(pattern, rng, count), is_binary=is_binary) for count in (2, 3, 4, 9, 17)]
+    twins.compare("SELECT * FROM t")
+    assert all(were_native[2:])
+
+
+def test_long_statements_run_in_the_core(twins: Twins) -> None:
+    twins.set_up("CREATE TABLE long_rows (id INT PRIMARY KEY, s TEXT)")
+    for count, is_native in ((2, False), (3, False), (1000, True), (1001, False)):
+        rows = ",".join(f"({-n}, '{'x' * 100}')" for n in range(count))
+        assert twins.compare(f"INSERT INTO long_rows VALUES {rows} ON DUPLICATE KEY UPDATE s = {count}") == is_native
+    for count in (2, 3, 1500):
+        items = ",".join(str(-n) for n in range(1, count + 1))
+        assert twins.compare(f"SELECT * FROM long_rows WHERE id IN ({items})") == (count > 3)
+
+
+@pytest.mark.parametrize(
+    ("template", "usual", "unusual"),
+    [
+        ("SELECT id FROM t WHERE id IN ({})", "'1'", "'2x'"),
+        ("SELECT id FROM t WHERE id = 0 AND at IN ({})", "'2024-01-11'", "'never'"),
+        ("SELECT id FROM t WHERE d IN ({})", "ROUND(1.26, 1)", "ROUND(1.26, 0)"),
+        ("INSERT INTO t (d) VALUES {}", "(ROUND(1.26, 1))", "(ROUND(1.26, 0))"),
+        ("INSERT INTO t (j) VALUES {}", "('[1]')", "('[1,]')"),
+        ("INSERT INTO t (k) VALUES {}", "(1)", "(x'41')"),
+    ],
+)
+def test_python_handles_an_unusual_unit(twins: Twins, template: str, usual: str, unusual: str) -> None:
+    assert [twins.compare(template.format(",".join([usual] * count))) for count in (2, 3, 4)][-1]
+    assert not twins.compare(template.format(",".join([usual] * 5 + [unusual])))
+    twins.compare("SHOW WARNINGS")
+    twins.compare("SELECT * FROM t")
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "INSERT INTO t (b) VALUES ({0}), (_binary'a')",
+        "SELECT b FROM t WHERE b IN ({0}, _binary'a')",
+        "DELETE FROM t WHERE b = {0}",
+    ],
+)
+def test_strings_that_are_not_utf8_run_in_the_core(twins: Twins, template: str) -> None:
+    assert [twins.compare(template.format(f"_binary'\udcfe\\0\\'{n}'")) for n in range(3)][-1]
+    twins.compare("SELECT * FROM t")
+
+
+def test_records_have_the_prepared_text(twins: Twins) -> None:
+    for count in (2, 3, 4):
+        twins.compare(f"SELECT id AS seen FROM t WHERE id IN ({','.join('?' * count)})", range(count), is_binary=True)
+    with twins.server.connect() as connection:
+        summary = "performance_schema.events_statements_summary_by_digest"
+        assert query(connection, f"SELECT COUNT_STAR FROM {summary} WHERE DIGEST_TEXT LIKE '%`seen`%'")[0][0] == 3
