@@ -8,7 +8,7 @@ from typing import Protocol
 import duckdb
 
 from aurora_mysql.cluster.instance.context import InstanceContext
-from aurora_mysql.session.mysql.packet_channel import ProxiedClient
+from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.sql.executor.executor import Executor
 
 #: The control request with which an instance passes a client's cancel key to the other instances.

@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
+from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.session.mysql.connection import Connection
-from aurora_mysql.session.mysql.packet_channel import ProxiedClient
 from aurora_mysql.session.mysql.server import BACKLOG, SqlServer
 from aurora_mysql.session.routing import link_protocol
 from aurora_mysql.session.routing.link_connection import LinkConnection

@@ -27,8 +27,8 @@ from aurora_mysql.postgresql.session.recording import convert_exception
 from aurora_mysql.postgresql.session.session import ClientSession
 from aurora_mysql.postgresql.session.settings import prepare_startup
 from aurora_mysql.postgresql.session.state import Shared
+from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS
-from aurora_mysql.session.mysql.packet_channel import ProxiedClient
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.mysql.session_setup import display_host
 from aurora_mysql.sql.access.visibility import Visibility

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hmac
 import logging
+import os
 import secrets
 from collections.abc import Callable
 from concurrent.futures import Executor
@@ -22,10 +23,10 @@ from aurora_mysql.catalog.model import User
 from aurora_mysql.catalog.passwords import CACHING_SHA2, NATIVE
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.auth_plugins import (
+    FAST_OK,
     UNMATCHABLE_SHA2_HASH,
     LoginInfo,
     PluginRegistry,
-    SuccessWithData,
     has_password,
 )
 from aurora_mysql.session.mysql.protocol import server_packets
@@ -39,16 +40,21 @@ SCRAMBLE_LENGTH = 20
 #: Limit for a cleartext password or token. mysql-mimic takes quadratic time to read one, on the event loop.
 MAX_CLEAR_PASSWORD_BYTES = 16 << 10
 _NOT_IN_SCRAMBLES = bytes((0, ord("$"), *range(128, 256)))
-#: Random bytes per attempt. Too few of them are usable only once in 10^13 attempts.
-_RANDOM_BYTES = 128
+_RANDOM_BYTES = 4096
+_FAST_OK_PACKET = server_packets.auth_more_data(FAST_OK)
+#: One system call provides about a hundred scrambles.
+_unused_scrambles: list[bytes] = []
+os.register_at_fork(after_in_child=_unused_scrambles.clear)
 
 
 def new_scramble() -> bytes:
     """Return 20 random ASCII bytes without NUL or '$', because clients treat the scramble as a string."""
-    scramble = b""
-    while len(scramble) < SCRAMBLE_LENGTH:
-        scramble = secrets.token_bytes(_RANDOM_BYTES).translate(None, _NOT_IN_SCRAMBLES)[:SCRAMBLE_LENGTH]
-    return scramble
+    while not _unused_scrambles:
+        data = secrets.token_bytes(_RANDOM_BYTES).translate(None, _NOT_IN_SCRAMBLES)
+        _unused_scrambles.extend(
+            [data[end - SCRAMBLE_LENGTH : end] for end in range(SCRAMBLE_LENGTH, len(data), SCRAMBLE_LENGTH)]
+        )
+    return _unused_scrambles.pop()
 
 
 class LoginIO(Protocol):
@@ -125,20 +131,24 @@ class Authenticator:
         if request.plugin == NATIVE != self.default_plugin and target.auth_string and not request.auth_response:
             new_exchange = True
         scramble, response = await _negotiate_plugin(io, request, plugin, scramble, new_exchange=new_exchange)
-        info = LoginInfo(
-            username=request.user,
-            data=response,
-            user=PluginUser(target.user, target.auth_string, plugin.name),
-            connect_attrs=request.attributes,
-            client_plugin_name=plugin.client_plugin_name or request.plugin,
-            # Plugins take their challenge from these two fields, also after a switch of the plugin.
-            handshake_auth_data=scramble,
-            handshake_plugin_name=plugin.name,
-            account=target,
-            secure=is_private,
-            address=host,
-        )
-        verified = await _run_plugin(io, plugin, info)
+        verified = plugin is self.plugins.caching_sha2 and plugin.matches_cache(target, response, scramble)
+        if verified:
+            io.hold(_FAST_OK_PACKET)
+        else:
+            info = LoginInfo(
+                username=request.user,
+                data=response,
+                user=PluginUser(target.user, target.auth_string, plugin.name),
+                connect_attrs=request.attributes,
+                client_plugin_name=plugin.client_plugin_name or request.plugin,
+                # Plugins take their challenge from these two fields, also after a switch of the plugin.
+                handshake_auth_data=scramble,
+                handshake_plugin_name=plugin.name,
+                account=target,
+                secure=is_private,
+                address=host,
+            )
+            verified = await _run_plugin(io, plugin, info)
         if not verified and has_password(response) and plugin is not self.plugins.caching_sha2:
             await self.plugins.caching_sha2.simulate_refusal(scramble, secure=is_private)
         if real is not None:
@@ -205,8 +215,6 @@ async def _run_plugin(io: LoginIO, plugin: AuthPlugin, info: LoginInfo) -> bool:
         while isinstance(decision, bytes):
             io.send(server_packets.auth_more_data(decision))
             decision = await exchange.asend(info.copy(await io.receive()))
-    if isinstance(decision, SuccessWithData):
-        io.hold(server_packets.auth_more_data(decision.data))
     return isinstance(decision, Success)
 
 

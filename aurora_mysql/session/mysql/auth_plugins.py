@@ -59,13 +59,6 @@ class LoginInfo(AuthInfo):
     address: str
 
 
-@dataclass
-class SuccessWithData(Success):
-    """A success with a last AuthMoreData packet, which the client does not answer."""
-
-    data: bytes
-
-
 def has_password(response: bytes) -> bool:
     """Return True if the client's first response contains a password. Clients send none as no bytes or as one NUL."""
     return bool(response.rstrip(b"\0"))
@@ -96,7 +89,7 @@ def verify_fast_sha2(response: bytes, scramble: bytes, cached: bytes) -> bool:
     """Return True if the response matches the password whose SHA256(SHA256(password)) is `cached`."""
     if len(response) != 32:
         return False
-    candidate = xor(response, hashlib.sha256(cached + scramble).digest())
+    candidate = (int.from_bytes(response) ^ int.from_bytes(hashlib.sha256(cached + scramble).digest())).to_bytes(32)
     return hmac.compare_digest(hashlib.sha256(candidate).digest(), cached)
 
 
@@ -129,9 +122,6 @@ class CachingSha2PasswordPlugin(AuthPlugin):
         if not has_password(auth_info.data):
             yield Forbidden() if account.auth_string else Success(account.user)
             return
-        if self._matches_cache(account, auth_info.data, scramble):
-            yield SuccessWithData(account.user, FAST_OK)
-            return
         # As in MySQL, a mismatch with the cached digest falls through: only full authentication rejects a login.
         answer = yield FULL_NEEDED
         if encrypted and answer.data == REQUEST_PUBLIC_KEY:
@@ -149,7 +139,8 @@ class CachingSha2PasswordPlugin(AuthPlugin):
         """Do as much work as refusing a wrong password takes."""
         await self._check_in_thread(self._wrong_answer, not secure, scramble, UNMATCHABLE_SHA2_HASH)
 
-    def _matches_cache(self, account: User, response: bytes, scramble: bytes) -> bool:
+    def matches_cache(self, account: User, response: bytes, scramble: bytes) -> bool:
+        """Return True if fast authentication accepts the client, which then needs no exchange but `FAST_OK`."""
         cached = self._cache.get((account.user, account.host))
         return (
             cached is not None and cached[0] == account.auth_string and verify_fast_sha2(response, scramble, cached[1])
@@ -225,6 +216,9 @@ class PluginRegistry(IdentityProvider):
     def register(self, plugin: AuthPlugin) -> None:
         """Make `plugin` available to logins, CREATE USER and SHOW PLUGINS."""
         self._plugins[plugin.name] = plugin
+
+    def get_plugin(self, name: str) -> AuthPlugin | None:
+        return self._plugins.get(name)
 
     def get_plugins(self) -> Sequence[AuthPlugin]:
         return list(self._plugins.values())

@@ -14,7 +14,8 @@ from aurora_mysql.core._native import Session, StatementIdentity
 from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.eager_tasks import run_eagerly
-from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase, ProxiedClient
+from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
+from aurora_mysql.session.mysql.packet_channel import PacketChannel
 from aurora_mysql.session.mysql.server_state import ServerState
 from aurora_mysql.session.tls import TlsContext
 from aurora_mysql.sql.context.quarantine import run_as

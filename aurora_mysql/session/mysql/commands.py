@@ -97,9 +97,11 @@ class CommandHandler(ResponseWriter):
         Raises:
             MySQLError: the error to send as the response.
         """
-        if self.native.try_command(payload):
-            return None
         code = payload[0] if payload else -1
+        if code == 0x01:
+            self._status["Questions"] += 1
+            self.connection.close()
+            return None
         if code == 0x17:
             self.statements.identify_execution(payload).call(self._execute, payload)
             return None
@@ -206,9 +208,6 @@ class CommandHandler(ResponseWriter):
 
     # --- other commands ---
 
-    def _quit(self, _payload: bytes) -> None:
-        self.connection.close()
-
     def _ping(self, _payload: bytes) -> None:
         self.ctx.command = "Ping"
         self.connection.send(server_packets.ok(self.executor.status_flags(self.ctx)))
@@ -296,7 +295,6 @@ class CommandHandler(ResponseWriter):
 
 
 _COMMANDS: dict[int, Callable[[CommandHandler, bytes], None]] = {
-    0x01: CommandHandler._quit,
     0x02: CommandHandler._init_db,
     0x04: CommandHandler._field_list,
     0x07: CommandHandler._refresh,

@@ -15,9 +15,10 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.mysql.auth import new_scramble
 from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.login import log_in
-from aurora_mysql.session.mysql.packet_channel import LINGER_S, Phase, ProxiedClient
+from aurora_mysql.session.mysql.packet_channel import LINGER_S
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.client_packets import is_tls_request
 from aurora_mysql.session.mysql.protocol.compression import frame_as_client
@@ -119,6 +120,9 @@ class Connection(Channel):
         self.send(server_packets.greeting(MYSQL_VERSION, self.connection_id, self.scramble, capabilities, plugin))
 
     def connection_lost(self, exc: Exception | None) -> None:
+        if self.phase == Phase.CLOSED and self.handler is None:
+            self._transport = None
+            return  # close() has done the rest
         self.leave_core()
         aborted = self.phase != Phase.CLOSED
         self.phase = Phase.CLOSED
@@ -198,8 +202,11 @@ class Connection(Channel):
         if time.monotonic() > self.server.awake_until_s:
             self.server.on_waking()
         try:
-            answer = handler.dispatch(payload)
-            if answer is not None:
+            if handler.native.try_command(payload):
+                if not self.is_link:
+                    self._expected = 0  # the core keeps the session's activity
+                    return
+            elif (answer := handler.dispatch(payload)) is not None:
                 self.write(answer)
                 self._expected = 0
                 self.idle_since_s = self.loop.time()

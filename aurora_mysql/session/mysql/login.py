@@ -1,4 +1,9 @@
-"""Turn a client's handshake response into an authenticated session."""
+"""Turn a client's handshake response into an authenticated session.
+
+Every login checks the password, the transport, the account's locks and all limits. The rest depends only on the catalog
+and the global variables: offline mode, roles, variables and the right to use the database. Until one of those two
+changes, equal logins therefore start from the same `SessionStart`.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.init_connect import run_init_connect
-from aurora_mysql.session.mysql.protocol import constants
+from aurora_mysql.session.mysql.protocol import constants, server_packets
 from aurora_mysql.session.mysql.protocol.client_packets import LoginRequest, parse_login
 from aurora_mysql.session.mysql.session_setup import (
     check_account_limits,
@@ -18,6 +23,7 @@ from aurora_mysql.session.mysql.session_setup import (
     new_context,
     report_failed_login,
 )
+from aurora_mysql.session.mysql.session_states import SessionStart
 
 log = logging.getLogger(__name__)
 
@@ -32,27 +38,38 @@ async def log_in(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     request = None
     try:
         request = _parse(connection, payload)
-        handler = await _open_session(connection, request, logged_in)
+        handler, start = await _open_session(connection, request, logged_in)
     except Exception as exc:
         report_failed_login(connection, request, exc)
         raise
     connection.server.services.connection_events.report_login(handler.ctx)
-    try:
-        await run_init_connect(handler)
-    except MySQLError as error:
-        connection.close(error)
+    if start is not None:
+        connection.send(start.response)
+    elif await _try_initialize(handler):
+        handler.send_ok()
+    else:
         return
-    except BaseException:
-        connection.close()  # the session is open already, and must not run commands without its initialization
-        raise
-    handler.send_ok()
     connection.client_capabilities = request.capabilities
     connection.start_compression()
 
 
+async def _try_initialize(handler: CommandHandler) -> bool:
+    """Run init_connect, and close the connection if that fails."""
+    connection = handler.connection
+    try:
+        await run_init_connect(handler)
+    except MySQLError as error:
+        connection.close(error)
+        return False
+    except BaseException:
+        connection.close()  # the session is open already, and must not run commands without its initialization
+        raise
+    return True
+
+
 async def _open_session(
     connection: Channel, request: LoginRequest, logged_in: Callable[[CommandHandler], None]
-) -> CommandHandler:
+) -> tuple[CommandHandler, SessionStart | None]:
     server = connection.server
     host = display_host(connection.peer_host)
     request.collation_id = server.services.logins.choose_collation_id(request.collation_id)
@@ -65,21 +82,42 @@ async def _open_session(
         if not server.admits(user):
             raise server.refuse_over_limit()
         check_account_limits(connection, user)
-        ctx = new_context(connection, user, request)
+        starts = {} if expired or connection.is_link else server.session_states.get_starts()
+        start = starts.get(key := (id(user), request.database, request.capabilities, request.collation_id))
+        ctx = new_context(connection, user, request, start)
     except MySQLError as exc:
         _count_refusal(connection, exc)
         raise
     handler = CommandHandler(connection, ctx, request.capabilities, request.collation_id, password_expired=expired)
     handler.begin()
     try:
-        if request.database:
-            await server.executor.change_database(ctx, request.database)
-        handler.apply_limits()
+        if start is not None:
+            connection.max_packet_bytes = start.max_packet_bytes
+            handler.shared.set_state(start.state)
+        else:
+            if request.database:
+                await server.executor.change_database(ctx, request.database)
+            handler.apply_limits()
+            if (start := _try_describe_start(handler)) is not None:
+                starts[key] = start
         logged_in(handler)
     except BaseException:
         handler.end()
         raise
-    return handler
+    return handler, start
+
+
+def _try_describe_start(handler: CommandHandler) -> SessionStart | None:
+    """Return the start of a new session, unless a link or init_connect will still change that session."""
+    connection, server, ctx = handler.connection, handler.server, handler.ctx
+    if connection.is_link or server.services.logins.init_sql or (state := handler.shared.find_state()) is None:
+        return None
+    tracked = b"" if handler.tracker is None else handler.tracker.changes()
+    response = server_packets.ok(server.executor.status_flags(ctx), state=tracked)
+    server.session_states.charge(len(response))
+    return SessionStart(
+        state, ctx.database, ctx.roles, ctx.mandatory_roles, ctx.autocommit, connection.max_packet_bytes, response
+    )
 
 
 def _check_tls(connection: Channel) -> None:

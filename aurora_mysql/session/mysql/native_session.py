@@ -39,6 +39,8 @@ log = logging.getLogger(__name__)
 
 #: The socket is lent after this many native commands in a row, because moving it costs as much as several commands.
 LEND_AFTER = 8
+#: A new session waits this many times longer, because many connections end after one page.
+_NEW_SESSION_FACTOR = 4
 #: A link's command costs this many times more on the event loop, because the session leaves the core for its report.
 _LINK_COMMAND_WEIGHT = 4
 #: The number doubles up to this limit whenever the socket comes back too soon.
@@ -91,6 +93,8 @@ class NativeSession:
         self._declined: PythonReason | None = None
         self.lookup = NativeLookup(handler, shared)
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
+        if not self._channel.is_link:
+            self._lend_after = min(_NEW_SESSION_FACTOR * LEND_AFTER, _MAX_LEND_AFTER)
 
     # -- entering the core ------------------------------------------------------------------------------------------
 

@@ -14,13 +14,13 @@ import logging
 import socket
 import ssl
 from abc import ABC, abstractmethod
-from enum import IntEnum
-from typing import Any, NamedTuple
+from typing import Any
 
 from aurora_mysql.core._native import TlsSession
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.node_directory import is_local_peer
 from aurora_mysql.redo.direct_write import write_through
+from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.compression import STEP_BYTES, CompressedStream, choose_algorithm
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
@@ -35,27 +35,17 @@ log = logging.getLogger(__name__)
 LINGER_S = 1.0
 
 
-class Phase(IntEnum):
-    GREETED = 0
-    LOGIN = 1
-    COMMAND = 2
-    CLOSED = 3
-
-
-class ProxiedClient(NamedTuple):
-    """A client proxied by another machine: its address, whether that address is the proxying machine's own, and the
-    local listener for the endpoint that it connected to.
-    """
-
-    peer_host: str
-    is_from_cluster: bool
-    listener: tuple[str, int]
-    #: The port that the client connected to. It is None for the cluster's own sessions, which security groups exempt.
-    dialled_port: int | None = None
-
-
 class PacketChannel(asyncio.Protocol, ABC):
     """The packet layer of a client connection, on an instance or a router. All methods run on the event loop."""
+
+    # Python creates an object with more than 30 other attributes slowly.
+    __slots__ = (
+        "_buffer", "_compression", "_descriptor", "_drain_waiter", "_expanded_bytes", "_expected", "_handshakes",
+        "_parts", "_parts_bytes", "_proxied", "_reading_paused", "_status", "_tls", "_transport", "_unsent", "_waiter",
+        "busy", "client_capabilities", "connection_id", "dialled_port", "idle_since_s", "is_unix_socket", "loop",
+        "max_packet_bytes", "opened_s", "peer_host", "phase", "scramble", "sequence", "settings",
+        "write_paused_since_s",
+    )  # fmt: skip
 
     def __init__(
         self,
@@ -121,7 +111,7 @@ class PacketChannel(asyncio.Protocol, ABC):
         sock = transport.get_extra_info("socket")
         if sock is not None:
             self._descriptor = sock.fileno()
-            if sock.family == socket.AF_UNIX:
+            if not isinstance(peer, tuple) and sock.family == socket.AF_UNIX:
                 self.is_unix_socket, self.peer_host = True, "localhost"
             # Keepalive detects clients whose machine has vanished, so that their locks are released.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -149,20 +139,22 @@ class PacketChannel(asyncio.Protocol, ABC):
             self.process()
             return
         if (
-            size > 4
+            0 < (length := size - 4) < MAX_FRAME
             and not self.busy
             and self.write_paused_since_s is None
             and not self._buffer
             and not self._parts
-            and self.phase == Phase.COMMAND
-            and (length := data[0] | data[1] << 8 | data[2] << 16) == size - 4
-            and data[3] == 0
-            and length < MAX_FRAME
+            and self._waiter is None
+            and int.from_bytes(data[:4], "little") == length | self._expected << 24
             and length <= self.max_packet_bytes
         ):
-            # Fast path: the data is exactly one complete command, as it nearly always is.
-            self.sequence = 1
-            self._handle_command(data[4:])
+            # Fast path: the data is exactly one complete packet, as it nearly always is.
+            self.sequence = self._expected + 1
+            if self.phase == Phase.COMMAND:
+                self._handle_command(data[4:])
+            else:
+                self._expected = self.sequence
+                self._handle_first_packet(data[4:])
             return
         self._buffer += data
         self.process()
@@ -494,7 +486,8 @@ class PacketChannel(asyncio.Protocol, ABC):
             transport.close()
             if has_unsent:
                 self.loop.call_later(LINGER_S, transport.abort)
-        self._wake(ConnectionAbortedError("connection closed"))
+        if self._waiter or self._drain_waiter:
+            self._wake(ConnectionAbortedError("connection closed"))
         self._handle_closed(aborted=aborted)
 
     def _wake(self, exc: ConnectionError) -> None:

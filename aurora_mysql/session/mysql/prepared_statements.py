@@ -115,8 +115,9 @@ class PreparedStatements:
 
     def count_room(self) -> int:
         """Return how many statements the core may open for a session, so that all sessions stay within the limit."""
-        free = self._get_limit() - self._server.prepared_count
-        return _NATIVE_ROOM if free > _NATIVE_ROOM * (len(self._server.services.engine.native.clients) + 1) else 0
+        services = self._server.services
+        free = services.variables.global_value("max_prepared_stmt_count") - self._server.prepared_count
+        return _NATIVE_ROOM if free > _NATIVE_ROOM * (len(services.engine.native.clients) + 1) else 0
 
     def apply_changes(self, last_id: int, changes: Iterable[tuple[int, Prepared | None, bytes | None]]) -> None:
         """Take over what the core has opened, closed or received new types for."""

@@ -62,6 +62,7 @@ class SqlServer(ConnectionOwner):
         #: These sessions count towards the connection limits, and end together with the server's own.
         self.other_sessions: dict[int, OtherSession] = {}
         self._configured_limit = self._effective_limit = 0
+        self._max_logins = fd_limit.get_max_logins()
         #: If not None, :meth:`drain` transfers sessions instead of closing them and collects the relay tasks here.
         self.relays: list[asyncio.Task[None]] | None = None
         self._timeout_timer: asyncio.TimerHandle | None = None
@@ -135,7 +136,7 @@ class SqlServer(ConnectionOwner):
         if len(self._sessions) > self._get_session_limit():
             return self.refuse_over_limit()
         self._half_open[connection] = None
-        if len(self._half_open) > min(self.settings.max_half_open, fd_limit.get_max_logins()):
+        if len(self._half_open) > min(self.settings.max_half_open, self._max_logins):
             oldest = next(iter(self._half_open))
             oldest.close()
         return None
@@ -174,6 +175,7 @@ class SqlServer(ConnectionOwner):
     def _check_timeouts(self) -> None:
         self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
         self._certificate.check_expiry()
+        self._max_logins = fd_limit.get_max_logins()
         now_s = self.loop.time()
         for other in list(self.other_sessions.values()):
             other.check_timeouts(now_s)

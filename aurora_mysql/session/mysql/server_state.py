@@ -11,6 +11,7 @@ from collections.abc import Callable
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.admission import AdmissionControl
+from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.executor_api import ExecutorLike
 from aurora_mysql.session.mysql.auth import Authenticator
 from aurora_mysql.session.mysql.protocol.results import ResultEncoderCache
@@ -100,10 +101,12 @@ class ServerState(ABC):
         """Return the response to COM_STATISTICS, which ``mysqladmin status`` prints."""
 
     def end_session(self, ctx: SessionContext) -> None:
-        """Roll back and leave the process list in the background."""
-        task = self.loop.create_task(self._end_session(ctx))
-        self._ending.add(task)
-        task.add_done_callback(self._ending.discard)
+        """Leave the process list, after a rollback in the background if the session needs one."""
+        work = self._end_session(ctx)
+        task = run_eagerly(self.loop, work) if ctx.transaction is None else self.loop.create_task(work)
+        if task is not None:
+            self._ending.add(task)
+            task.add_done_callback(self._ending.discard)
 
     async def _end_session(self, ctx: SessionContext) -> None:
         try:

@@ -12,6 +12,7 @@ from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.charsets import charset_of_collation
 from aurora_mysql.session.mysql.protocol.client_packets import LoginRequest
 from aurora_mysql.session.mysql.protocol.compression import LEVELS, choose_algorithm
+from aurora_mysql.session.mysql.session_states import SessionStart
 from aurora_mysql.sql.context.session import SessionContext
 
 
@@ -54,13 +55,16 @@ def report_failed_login(connection: Channel, request: LoginRequest | None, error
     )
 
 
-def new_context(connection: Channel, user: User, request: LoginRequest) -> SessionContext:
-    """Return the session of an authenticated client. Raises 3032 in offline mode."""
+def new_context(
+    connection: Channel, user: User, request: LoginRequest, start: SessionStart | None = None
+) -> SessionContext:
+    """Return the session of an authenticated client, which `start` may describe. Raises 3032 in offline mode."""
     ctx = SessionContext(
         connection.connection_id,
         user,
         login_user=request.user,
         login_host=display_host(connection.peer_host),
+        variables={} if start is None else start.state.variables,
         found_rows_flag=bool(request.capabilities & constants.CLIENT_FOUND_ROWS),
         multi_statements=bool(request.capabilities & constants.CLIENT_MULTI_STATEMENTS),
         local_infile=bool(request.capabilities & constants.CLIENT_LOCAL_FILES),
@@ -72,8 +76,12 @@ def new_context(connection: Channel, user: User, request: LoginRequest) -> Sessi
     ctx.status["Ssl_version"], ctx.status["Ssl_cipher"] = connection.tls_details
     if algorithm := choose_algorithm(request.capabilities):
         ctx.status.update(Compression="ON", Compression_algorithm=algorithm, Compression_level=LEVELS[algorithm])
-    connection.server.executor.begin_session(ctx)
-    apply_charset(ctx, request.collation_id)
+    if start is None:
+        connection.server.executor.begin_session(ctx)
+        apply_charset(ctx, request.collation_id)
+    else:
+        ctx.database, ctx.autocommit = start.database, start.autocommit
+        ctx.roles, ctx.mandatory_roles = start.roles, start.mandatory_roles
     return ctx
 
 

@@ -58,12 +58,25 @@ class SessionState:
     replies: set[tuple[bool, bytes]] = field(default_factory=set)
 
 
+class SessionStart(NamedTuple):
+    """The session that a login has produced, and the OK packet that described it."""
+
+    state: SessionState
+    database: str
+    roles: tuple[tuple[str, str], ...]
+    mandatory_roles: frozenset[tuple[str, str]]
+    autocommit: bool
+    max_packet_bytes: int
+    response: bytes
+
+
 class SessionStates:
     """Belongs to the event loop. The states last until the catalog or a global variable changes."""
 
     def __init__(self, executor: ExecutorLike, services: InstanceServices) -> None:
         self._executor, self._services = executor, services
         self._states: dict[Hashable, SessionState] = {}
+        self._starts: dict[Hashable, SessionStart] = {}
         self._version: Hashable = None
         self._size_bytes = 0
 
@@ -73,9 +86,7 @@ class SessionStates:
         """Return the state of a session whose client has these options, or None if it can share no statements."""
         if ctx.table_locks or ctx.temporary.tables or ctx.programs or ctx.xa is not None:
             return None
-        version = self._executor.get_native_version(), self._services.statements.consumers
-        if version != self._version or self._size_bytes > MAX_BYTES:
-            self._states, self._version, self._size_bytes = {}, version, 0
+        self._expire()
         kind = id(ctx.user), ctx.roles, ctx.database, capabilities, collation_id, max_packet_bytes
         state = self._states.get(key := (kind, *ctx.variables.items()))
         if state is None and (state := self._create(ctx, kind, capabilities, max_packet_bytes)) is not None:
@@ -83,8 +94,18 @@ class SessionStates:
             self.charge(sum(100 + len(str(value)) for value in ctx.variables.values()))
         return state
 
+    def get_starts(self) -> dict[Hashable, SessionStart]:
+        """Return the outcomes of the logins since the last change. Call :meth:`charge` after adding one."""
+        self._expire()
+        return self._starts
+
+    def _expire(self) -> None:
+        version = self._executor.get_native_version(), self._services.statements.consumers
+        if version != self._version or self._size_bytes > MAX_BYTES:
+            self._states, self._starts, self._version, self._size_bytes = {}, {}, version, 0
+
     def charge(self, size_bytes: int) -> None:
-        """Count the memory of a state or a reply with this much data."""
+        """Count the memory of an entry with this much data."""
         self._size_bytes += _ENTRY_BYTES + size_bytes
 
     def _create(

@@ -19,6 +19,9 @@ class SharedStatements:
         self._handler = handler
         self._found: SessionState | None = None
 
+    def set_state(self, state: SessionState) -> None:
+        self._found = state
+
     def forget(self) -> None:
         self._found = None
 

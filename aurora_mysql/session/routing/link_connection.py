@@ -16,10 +16,10 @@ from aurora_mysql.core.types import Departure, LinkOptions
 from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.direct_write import write_through
+from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.connection import Connection, ConnectionOwner
 from aurora_mysql.session.mysql.login import log_in
-from aurora_mysql.session.mysql.packet_channel import Phase, ProxiedClient
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.session.routing import link_protocol as link
 from aurora_mysql.session.routing.commands import (

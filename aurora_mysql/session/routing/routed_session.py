@@ -13,7 +13,8 @@ from aurora_mysql.core.types import RelayDeparture, RelayOptions
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.eager_tasks import run_eagerly
-from aurora_mysql.session.mysql.packet_channel import PacketChannel, Phase
+from aurora_mysql.session.mysql.channel_types import Phase
+from aurora_mysql.session.mysql.packet_channel import PacketChannel
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.routing import commands
 from aurora_mysql.session.routing import link_protocol as protocol

@@ -25,7 +25,9 @@ class ProcessList:
 
     def next_id(self) -> int:
         """Return a connection id that is never reused while this instance runs."""
-        return next(number for number in self._ids if number not in self._sessions)
+        while (number := next(self._ids)) in self._sessions:
+            pass
+        return number
 
     def set_first_id(self, first: int) -> None:
         """Start ids at `first`, leaving lower ones to sessions transferred from other processes."""

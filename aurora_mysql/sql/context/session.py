@@ -55,7 +55,7 @@ class StageProgress:
     estimated: int
 
 
-@dataclass
+@dataclass(slots=True, weakref_slot=True)
 class SessionContext:
     """One session. Owned by the event loop; never touched from another thread.
 

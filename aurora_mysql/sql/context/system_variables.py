@@ -188,7 +188,8 @@ class SystemVariables:
 
     def global_value(self, name: str) -> Value:
         """Return the value of a global variable, which must exist."""
-        self._load_persisted()
+        if self._engine.catalog.globals is not self._persisted:
+            self._load_persisted()
         return self._globals[name]
 
     def get_binlog_retention_s(self) -> int:

@@ -96,14 +96,14 @@ class SessionOperations:
         return flags
 
     def find_account(self, user: str, host: str) -> User | None:
+        if self._catalog is self.engine.catalog and (user, host) in self._accounts:
+            return self._accounts[user, host]
         self._expire_lookups()
+        found = find_account(self._catalog, user, host)
         # Unknown names are cached too, so that the time doesn't reveal which accounts exist.
-        if (user, host) not in self._accounts:
-            found = find_account(self._catalog, user, host)
-            if len(user) > _MAX_CACHED_NAME_CHARS:
-                return found
+        if len(user) <= _MAX_CACHED_NAME_CHARS:
             self._accounts[user, host] = found
-        return self._accounts[user, host]
+        return found
 
     def native_share(self) -> float:
         """Return the fraction of accounts with a password that use mysql_native_password."""

@@ -9,7 +9,7 @@ from functools import lru_cache
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.charsets import charset_of_collation
-from aurora_mysql.session.mysql.protocol.wire import Reader
+from aurora_mysql.session.mysql.protocol.wire import Reader, malformed
 
 #: Enough for any client. Further attributes are ignored, as in MySQL.
 MAX_ATTRIBUTES = 64
@@ -42,19 +42,32 @@ def parse_login(payload: bytes, server_capabilities: int) -> LoginRequest:
     Raises:
         MySQLError: 1043 for any other packet, including the protocol before 4.1.
     """
-    reader = Reader(payload)
-    capabilities, collation_id = _FIXED_FIELDS.unpack(reader.take(_FIXED_FIELDS.size))
+    start = payload.find(b"\0", _FIXED_FIELDS.size) + 1
+    is_short = len(payload) <= _MAX_CACHED_BYTES
+    if not start:
+        raise malformed()
+    capabilities, collation_id = _FIXED_FIELDS.unpack_from(payload)
     if not capabilities & constants.CLIENT_PROTOCOL_41:
         raise mysql_error(1043)
     capabilities &= server_capabilities | constants.CLIENT_SSL
-    codec = charset_of_collation(collation_id).codec
-    user = reader.null_terminated().decode(codec, "replace")
+    reader = Reader(payload, start)
     if capabilities & constants.CLIENT_PLUGIN_AUTH_LENENC:
         response = reader.lenenc_bytes()
     elif capabilities & constants.CLIENT_SECURE_CONNECTION:
         response = reader.take(reader.uint(1))
     else:
         response = reader.null_terminated()
+    user, database, plugin, attributes = (_parse_short_names if is_short else _parse_names)(
+        payload[_FIXED_FIELDS.size : start - 1], payload[reader.pos :], capabilities, collation_id
+    )
+    return LoginRequest(user, response, database, plugin, collation_id, capabilities, attributes.copy())
+
+
+def _parse_names(
+    user: bytes, rest: bytes, capabilities: int, collation_id: int
+) -> tuple[str, str, str, dict[str, str]]:
+    """Decode the user, and the database, the plugin and the attributes in the `rest` of a handshake response."""
+    reader, codec = Reader(rest), charset_of_collation(collation_id).codec
     database = ""
     if capabilities & constants.CLIENT_CONNECT_WITH_DB and reader.remaining:
         database = reader.null_terminated_or_rest().decode(codec, "replace")
@@ -62,7 +75,11 @@ def parse_login(payload: bytes, server_capabilities: int) -> LoginRequest:
     if capabilities & constants.CLIENT_PLUGIN_AUTH and reader.remaining:
         plugin = reader.null_terminated_or_rest().decode("ascii", "replace")
     attributes = _parse_attributes(reader) if capabilities & constants.CLIENT_CONNECT_ATTRS else {}
-    return LoginRequest(user, response, database, plugin, collation_id, capabilities, attributes)
+    return user.decode(codec, "replace"), database, plugin, attributes
+
+
+#: A client process sends the same names with each of its connections.
+_parse_short_names = lru_cache(maxsize=1024)(_parse_names)
 
 
 def parse_change_user(payload: bytes, capabilities: int, collation_id: int) -> LoginRequest:
@@ -93,10 +110,6 @@ def parse_change_user(payload: bytes, capabilities: int, collation_id: int) -> L
 def _parse_attributes(reader: Reader) -> dict[str, str]:
     """Parse the optional connection attributes. A length that overruns the packet is an error."""
     block = reader.lenenc_bytes() if reader.remaining else b""
-    return dict((_split_short_attributes if len(block) <= _MAX_CACHED_BYTES else _split_attributes)(block))
-
-
-def _split_attributes(block: bytes) -> tuple[tuple[str, str], ...]:
     attributes: dict[str, str] = {}
     reader = Reader(block)
     while reader.remaining:
@@ -104,8 +117,4 @@ def _split_attributes(block: bytes) -> tuple[tuple[str, str], ...]:
         value = reader.lenenc_bytes().decode("utf-8", "replace")
         if len(attributes) < MAX_ATTRIBUTES:
             attributes[key] = value
-    return tuple(attributes.items())
-
-
-#: A client process sends the same attributes with each of its connections.
-_split_short_attributes = lru_cache(maxsize=256)(_split_attributes)
+    return attributes

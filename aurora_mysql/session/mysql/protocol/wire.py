@@ -34,7 +34,7 @@ def frame(payload: bytes, sequence: int) -> bytes:
 def frames(payload: bytes, sequence: int) -> tuple[bytes, int]:
     """Frame a payload of any length, starting at `sequence`. Return the packets and the next sequence number."""
     if len(payload) < MAX_FRAME:
-        return frame(payload, sequence), sequence + 1 & 0xFF
+        return (len(payload) | (sequence & 0xFF) << 24).to_bytes(4, "little") + payload, sequence + 1 & 0xFF
     parts: list[bytes] = []
     for start in range(0, len(payload) + 1, MAX_FRAME):
         # A payload that is a multiple of the frame size ends with an empty frame.
@@ -80,7 +80,10 @@ class Reader:
         return int.from_bytes(self.take(size), "little", signed=True)
 
     def lenenc_int(self) -> int:
-        first = self.uint(1)
+        if self.pos >= len(self.data):
+            raise malformed()
+        first = self.data[self.pos]
+        self.pos += 1
         if first < 251:
             return first
         if first == 0xFC:

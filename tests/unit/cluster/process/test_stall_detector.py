@@ -29,6 +29,7 @@ def run_command(info: str | None, payload: bytes, dispatch: Any) -> None:
     connection.busy, connection.forwarder = True, None
     connection.server = SimpleNamespace(awake_until_s=float("inf"), is_transferring=False)
     connection.handler = SimpleNamespace(dispatch=dispatch, ctx=SimpleNamespace(info=info, variables={}))
+    connection.handler.native = SimpleNamespace(try_command=lambda _: False)
     connection._handle_command(payload)
 
 

@@ -10,9 +10,9 @@ from typing import Any
 
 from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import StorageError
+from aurora_mysql.session.mysql.channel_types import Phase
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.connection import Connection
-from aurora_mysql.session.mysql.packet_channel import Phase
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.mysql.session_setup import apply_charset
@@ -78,6 +78,7 @@ class Client:
         self.connection.logged_in(handler)
         handler.begin()
         handler.apply_limits()
+        self.connection.command_done()
 
     def send(self, *texts: str) -> None:
         """Send all statements in one write."""

@@ -142,6 +142,40 @@ def test_queries_lock_only_at_serializable(server: LocalServer, commands: _Comma
         assert (b"NOWAIT" in other.run(f"{_READ} FOR UPDATE NOWAIT")[-1]) is locks
 
 
+@pytest.mark.parametrize(
+    ("change", "errno"),
+    [
+        ("ALTER USER guest IDENTIFIED BY 'other'", 1045),
+        ("ALTER USER guest ACCOUNT LOCK", 3118),
+        ("ALTER USER guest PASSWORD EXPIRE", 1862),
+        ("REVOKE reading FROM guest", 1044),
+        ("REVOKE SELECT ON d.* FROM reading", 1044),
+        ("SET GLOBAL offline_mode = ON", 3032),
+        ("SET GLOBAL init_connect = 'SELECT nothing'", 1184),
+    ],
+)
+def test_a_repeated_login_is_checked_again(shared_server: LocalServer, change: str, errno: int) -> None:
+    def log_in(password: str) -> pymysql.Connection:
+        return pymysql.connect(
+            port=shared_server.port, user="guest", password=password, database="d", ssl_disabled=True
+        )
+
+    with shared_server.connect() as admin:
+        query(admin, "CREATE ROLE reading")
+        query(admin, "GRANT SELECT ON d.* TO reading")
+        query(admin, "CREATE USER guest IDENTIFIED BY 'secret' DEFAULT ROLE reading")
+        for _ in range(2):
+            with log_in("secret") as guest:
+                assert query(guest, "SELECT id FROM t WHERE id = 1") == [(1,)]
+        with pytest.raises(pymysql.Error, match="1045"):
+            log_in("wrong")
+        query(admin, change)
+        with pytest.raises(pymysql.Error, match=str(errno)):
+            log_in("secret")
+        query(admin, "SET GLOBAL offline_mode = OFF, init_connect = ''")
+        query(admin, "DROP USER guest, reading")
+
+
 def test_dirty_reads_see_all_writers(server: LocalServer) -> None:
     def check(reader: pymysql.Connection, expected: list[tuple[int, int]]) -> None:
         for condition in ("id IN (1, 2, 3, 4, 5)", "k BETWEEN 1 AND 9"):
