@@ -808,8 +808,11 @@ class Frame:
 
         Without a transaction, `scope` has the isolation level and autocommit, and all writes decline.
         """
-    def take_diagnostics(self) -> tuple[bool, list[_Row]]:
-        """Return True and the new content of the diagnostics area, or False and the conditions to remove."""
+    def take_diagnostics(self) -> tuple[bool, list[_Row], list[str]]:
+        """Return True and the new content of the diagnostics area, or False and the conditions to remove.
+
+        The last item has the variables whose values were rounded afterwards.
+        """
     def proceed(self, is_true: bool) -> None:
         """End the instruction that Python has run. `is_true` is the result of a test."""
     def try_handle(self, position: int, condition: _Row) -> bool:

@@ -57,7 +57,9 @@ class Expressions:
 
     def valid_literal(self, column: Column) -> str:
         family = family_of(column)
-        if family in self.variables and self.chance(0.3):
+        # A variable takes the column's collation (program-variable-collation), and a handler may hide MySQL's error.
+        has_default_collation = not column.collation or column.collation == "utf8mb4_0900_ai_ci"
+        if family in self.variables and has_default_collation and self.chance(0.3):
             return self.pick(self.variables[family])
         return self.pick(LITERALS[family].valid)
 

@@ -16,6 +16,10 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.program import program_context, routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
 
+#: The tokens of recent valid calls, with the kinds of their literals. Checking takes longer than most procedures.
+_valid_shapes: set[tuple[object, ...]] = set()
+_MAX_SHAPES, _MAX_SHAPE_CHARS = 256, 1024
+
 
 class Argument(NamedTuple):
     """An argument of CALL, with the indexes of its tokens. A plain literal also has its `value`."""
@@ -53,7 +57,13 @@ def _unquote(token: str) -> str:
 def _argument_ranges(statement: Statement) -> list[range]:
     """Return the range of token indexes of each argument. Raises 1064."""
     tokens = statement.tokens
-    check_tokens(tokens, statement.text)
+    shape = tuple([statement.literals[at][:1] if at in statement.literals else one for at, one in enumerate(tokens)])
+    if shape not in _valid_shapes:
+        check_tokens(tokens, statement.text)
+        if len(_valid_shapes) >= _MAX_SHAPES:
+            _valid_shapes.clear()
+        if len(statement.text) <= _MAX_SHAPE_CHARS:
+            _valid_shapes.add(shape)
     if "(" not in tokens or tokens[-2:] == ["(", ")"]:
         return []
     ranges, start, depth = [], tokens.index("(") + 1, 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import RaisedCondition
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
-from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
 from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
 from aurora_mysql.sql.routines.variables import Variables
 
@@ -22,7 +22,7 @@ def _read(level: str, errno: int, sqlstate: str, message: str | None) -> RaisedC
 
 def apply_diagnostics(frame: _native.Frame, ctx: SessionContext) -> None:
     """Make the frame's changes to the diagnostics area. It has a handler's condition until that handler ends."""
-    is_replaced, conditions = frame.take_diagnostics()
+    is_replaced, conditions, rounded = frame.take_diagnostics()
     if is_replaced:
         ctx.warnings.clear()
     for level, errno, sqlstate, message in (_read(*fields) for fields in conditions):
@@ -31,6 +31,8 @@ def apply_diagnostics(frame: _native.Frame, ctx: SessionContext) -> None:
             ctx.warn(warning.level, errno, message)
         elif ctx.warnings[:1] == [warning]:
             del ctx.warnings[0]
+    for name in rounded[: MAX_WARNINGS - len(ctx.warnings)]:
+        ctx.warn("Note", 1265, mysql_error(1265, name, 1).message)
 
 
 def _get_handled(variables: Variables) -> RaisedCondition | None:

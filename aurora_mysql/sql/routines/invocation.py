@@ -105,6 +105,8 @@ class Invocation(Variables):
         results = ctx.row_count, ctx.found_rows, ctx.last_insert_id % (1 << 64)
         stop, results = self.frame.run(compiled.native, scope, options, results, is_single)
         ctx.row_count, ctx.found_rows, ctx.last_insert_id = results
+        if tx is not None:
+            ctx.seen_lsn = max(ctx.seen_lsn, tx.snapshot_lsn)
         conditions.apply_diagnostics(self.frame, ctx)
         return stop
 
@@ -166,7 +168,8 @@ class Invocation(Variables):
         ctx.clear_warnings()
         try:
             typed = self.try_bind_typed(statement) if is_typed else None
-            result = await self.runner(ctx, typed or self.bind(statement), self.tx)
+            is_done = self.try_set_counter(statement)
+            result = Ok() if is_done else await self.runner(ctx, typed or self.bind(statement), self.tx)
         finally:
             ctx.previous_warnings = ()
         if isinstance(result, Ok):

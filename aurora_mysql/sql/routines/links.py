@@ -9,7 +9,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bound_tree.tree import FunctionSite
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.routines.compiled import build_links, get_runner
+from aurora_mysql.sql.routines.compiled import Link, build_links, get_runner
 from aurora_mysql.sql.routines.function import link_function
 from aurora_mysql.sql.routines.triggers import TableTriggers
 
@@ -25,6 +25,8 @@ class StatementLinks:
     ) -> None:
         self._services, self._functions, self._triggers = services, [one for one in functions if one.is_pure], triggers
         self._state: object = None
+        #: Keeps the programs in the cache.
+        self._links: list[Link] = []
 
     def refresh(self, native: _native.Execution | _native.RowWriter, ctx: SessionContext) -> None:
         state = self._services.engine.catalog.version, ctx.variables, ctx.temporary.version

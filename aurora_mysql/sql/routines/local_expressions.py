@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from sqlglot import exp
@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.variable_binding import TRIGGER_ROWS
 from aurora_mysql.util.memoize import bounded_cache
 
@@ -23,6 +24,7 @@ Name = tuple[str, str]
 #: (source, ANSI_QUOTES, session settings, ids of the operand and target types).
 _Key = tuple[str, bool, SessionSettings, tuple[int, ...]]
 _CACHE_SIZE = 4096
+_INTEGER, _TEXT = ColumnType("bigint"), ColumnType("longtext")
 #: Each entry holds its types so that their ids, which are part of the key, cannot be reused.
 _compiled: dict[_Key, tuple[RowFunction | None, Sequence[ColumnType | None]]] = {}
 
@@ -38,6 +40,26 @@ def referenced_names(source: str, ansi_quotes: bool) -> tuple[Name, ...]:
             *outer, row, dot = ["", "", "", *words[max(index - 3, 0) : index]][-3:]
             names.add((row if row in TRIGGER_ROWS and dot == "." and outer != ["."] else "", words[index]))
     return tuple(sorted(names))
+
+
+def name_user_variables(source: str, values: Mapping[str, Value]) -> tuple[str, dict[Name, tuple[ColumnType, Value]]]:
+    """Return `source` with names in place of the user variables that have plain values, and those operands."""
+    operands: dict[Name, tuple[ColumnType, Value]] = {}
+    for name, start, end in _list_user_variables(source) if "@" in source else ():
+        value = values.get(name)
+        if value is None:
+            source = f"{source[:start]} NULL {source[end:]}"
+        elif type(value) is str or (type(value) is int and -(2**63) <= value < 2**63):
+            source = f"{source[:start]} `#@{name}` {source[end:]}"
+            operands["", f"#@{name}"] = _TEXT if isinstance(value, str) else _INTEGER, value
+    return source, operands
+
+
+@bounded_cache(calls=_CACHE_SIZE, items=1_000_000)
+def _list_user_variables(source: str) -> tuple[tuple[str, int, int], ...]:
+    """Return the name and the offsets of each, from the last to the first, unless the expression may assign one."""
+    found = [] if ":=" in source else [one for one in tokenize(source) if one.kind == "uservar"]
+    return tuple((str(one.value).lower(), one.start, one.end) for one in found[::-1] if str(one.value).isidentifier())
 
 
 def try_compile_local(

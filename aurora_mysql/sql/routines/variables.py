@@ -13,6 +13,7 @@ from aurora_mysql.catalog.model import Column, ColumnType
 from aurora_mysql.catalog.values.converters import Converter, Warn, converter
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.core._native import Frame
+from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
@@ -20,7 +21,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.flow import Local, Test
-from aurora_mysql.sql.routines.local_expressions import Name, referenced_names, try_compile_local
+from aurora_mysql.sql.routines.local_expressions import Name, name_user_variables, referenced_names, try_compile_local
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variable_binding import bind_variables
 from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
@@ -36,6 +37,8 @@ from aurora_mysql.sql.udf.temporal_text import read_datetime
 from aurora_mysql.util.closing_stream import close
 from aurora_mysql.util.memoize import bounded_cache
 
+#: Without a call, the value has no effect and can be computed again.
+_USER_ASSIGNMENT = re.compile(r"SET (@\w+)\s*:?=([^(]+)")
 _LONE_NAME = re.compile(r"\s*[\w$`]+(\s*\.\s*[\w$`]+)?\s*")
 #: A type that accepts any value unchanged, like a user variable.
 _ANY = ColumnType("json")
@@ -133,13 +136,33 @@ class Variables:
         kind, value = self.look_up(("", source.strip("`").lower()))
         if kind is not None and target in (None, kind):
             return value
-        ansi_quotes = self.ctx.settings.ansi_quotes
-        operands = [self.look_up(name) for name in referenced_names(source, ansi_quotes)]
-        local = try_compile_local(source, ansi_quotes, [kind for kind, _ in operands], self.ctx, self.runner, target)
-        if local is not None:
-            with suppress(RestartInDuckDB):
-                return local(tuple([value for _, value in operands]), (), self.ctx)
+        with suppress(RestartInDuckDB):
+            return self._compute(source, target)
         return await query_value(self.bind(self.build_query(source, target)), self.runner, self.ctx, self.tx, target)
+
+    def _compute(self, source: str, target: ColumnType | None) -> Value:
+        """Evaluate an expression without a query, or raise RestartInDuckDB."""
+        if self.ctx.settings.ansi_quotes:
+            raise RestartInDuckDB
+        source, given = name_user_variables(source, self.ctx.user_variables)
+        operands = [given.get(name) or self.look_up(name) for name in referenced_names(source, False)]
+        local = try_compile_local(source, False, [kind for kind, _ in operands], self.ctx, self.runner, target)
+        if local is None:
+            raise RestartInDuckDB
+        return local(tuple([value for _, value in operands]), (), self.ctx)
+
+    def try_set_counter(self, statement: Statement) -> bool:
+        """Run a SET that computes an integer for a user variable. Unlike the plain statement, it is planned once."""
+        if statement.type != "SET" or (found := _USER_ASSIGNMENT.fullmatch(statement.text)) is None:
+            return False
+        kinds = (self.look_up(name)[0] for name in referenced_names(found[2], self.ctx.settings.ansi_quotes))
+        if any(kind is not None and kind.name not in INTEGER_TYPES for kind in kinds):
+            return False
+        with suppress(RestartInDuckDB):
+            if type(value := self._compute(found[2], None)) is int:
+                self.assign(found[1].lower(), value)
+                return True
+        return False
 
     def build_query(self, source: str, target: ColumnType | None) -> Statement:
         """Return the SELECT that evaluates an expression for a destination of type `target`."""

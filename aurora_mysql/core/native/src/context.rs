@@ -75,10 +75,9 @@ pub struct TableSnapshot {
     pub lsn: Lsn,
 }
 
-/// The values of FOUND_ROWS() and LAST_INSERT_ID(), if they are from statements that the core has just run.
+/// The values of ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID(), as far as the core knows them.
 #[derive(Clone, Copy, Default)]
 pub struct SessionResults {
-    /// ROW_COUNT(), which the core knows only within a stored program.
     pub row_count: Option<i64>,
     pub found_rows: Option<u64>,
     pub last_insert_id: Option<u64>,

@@ -138,12 +138,12 @@ def _list_charsets(ctx: SessionContext) -> Hashable:
 
 def _build_routine(ctx: SessionContext, program: Program, rows: TriggerRows | None) -> _native.Routine:
     flow, settings = program.flow, ctx.settings
-    variables = [{"storage": describe_storage(one.type, settings)} for one in flow.variables]
+    variables = [{"name": one.name or None, "storage": describe_storage(one.type, settings)} for one in flow.variables]
     for name in flow.columns:
         assert rows is not None
         if (position := rows.find_position(name)) is None:
             variables.append({"storage": "Other"})
         else:
-            storage = describe_storage(rows.table.columns[position].type, settings)
-            variables.append({"storage": storage, "column": (name[0] == "new", position)})
+            column, place = rows.table.columns[position], (name[0] == "new", position)
+            variables.append({"name": column.name, "storage": describe_storage(column.type, settings), "column": place})
     return _native.Routine(flow.native, json.dumps(variables), describe_zone(settings.tzinfo))

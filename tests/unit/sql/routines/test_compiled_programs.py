@@ -7,6 +7,7 @@ from itertools import count
 
 import pymysql
 import pytest
+from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
 from aurora_mysql.sql.executor.executor import Executor
 from tests.support.cluster import wait_for
@@ -113,6 +114,26 @@ def test_a_missing_row_without_a_handler_is_a_warning(run):
     run("CREATE PROCEDURE find(wanted INT) SELECT n INTO wanted FROM items WHERE id = wanted")
     run.run_natively("CALL find(1)")
     assert [row[1] for row in run("CALL find(9)", "SHOW WARNINGS")] == [1329]
+
+
+def test_rounding_stays_in_the_core_unless_its_note_is_seen(run):
+    run("CREATE FUNCTION third(a DECIMAL(5,2)) RETURNS DECIMAL(5,1) NO SQL BEGIN SET a = a / 3; RETURN a; END")
+    run("CREATE PROCEDURE divide(a DECIMAL(5,2)) SET a = a / 3")
+    assert run.run_natively("SELECT third(n) FROM items WHERE id = 2") == [[(Decimal("6.7"),)]]
+    run.run_natively("CALL divide(3)")
+    assert run("CALL divide(1)", "SHOW WARNINGS") == [("Note", 1265, "Data truncated for column 'a' at row 1")]
+
+
+def test_a_loop_over_a_user_variable_plans_no_statement(run, plain_statements):
+    run("CREATE PROCEDURE count_up() WHILE @stop IS NULL AND @K < 50 AND @mode = 'ON' DO SET @k = @k + 1; END WHILE")
+    run("SET @k = 0, @mode = 'on'")
+    plain_statements.clear()
+    assert (run("CALL count_up()", "SELECT @k"), plain_statements) == ([(50,)], [])
+
+
+def test_a_call_without_tables_begins_no_transaction(run):
+    run("CREATE PROCEDURE add_one(a INT) SET a = a + 1", "SET autocommit = 0", *["CALL add_one(1)"] * 4)
+    assert not run.connection.server_status & SERVER_STATUS_IN_TRANS
 
 
 def test_statements_before_a_lock_wait_are_committed(run, other):

@@ -118,10 +118,10 @@ impl Frame {
         Ok((stop, (row_count, found_rows, last_insert_id)))
     }
 
-    fn take_diagnostics<'py>(&mut self, py: Python<'py>) -> PyResult<(bool, Vec<ConditionFields<'py>>)> {
-        let Diagnostics { is_cleared, added, removed, .. } = std::mem::take(&mut self.diagnostics);
+    fn take_diagnostics<'py>(&mut self, py: Python<'py>) -> PyResult<(bool, Vec<ConditionFields<'py>>, Vec<String>)> {
+        let Diagnostics { is_cleared, added, removed, rounded, .. } = std::mem::take(&mut self.diagnostics);
         let conditions = added.into_iter().chain(removed).map(|one| convert_condition(py, one));
-        Ok((is_cleared, conditions.collect::<PyResult<_>>()?))
+        Ok((is_cleared, conditions.collect::<PyResult<_>>()?, rounded))
     }
 
     fn proceed(&mut self, is_true: bool) {

@@ -78,9 +78,9 @@ pub fn call_procedure(
     let mut session = Session::new(context.flags, &work, find_read_locks(context, false), false);
     (session.client, session.flags.results.row_count) = (Some(&mut client), Some(0));
     let mut frame = Frame::new(&link.routine.code);
-    link.routine.assign(&mut frame, &link.parameters, arguments, arena)?;
+    link.routine.assign(&mut frame, &link.parameters, arguments, None, arena)?;
     session.run_to_end(context, &link.routine, &mut frame)?;
-    require(session.diagnostics.added.is_none(), Declined::Value)?;
+    require(session.diagnostics.added.is_none() && session.diagnostics.rounded.is_empty(), Declined::Value)?;
     let values = session.flags.results;
     require(!client.is_in_transaction, Declined::TransactionControl)?;
     Ok(Written {

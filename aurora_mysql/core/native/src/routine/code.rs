@@ -78,6 +78,10 @@ pub struct Condition {
 }
 
 impl Condition {
+    pub fn rounding() -> Self {
+        Self { level: "Note".into(), errno: 1265, sqlstate: "01000".into(), message: Vec::new() }
+    }
+
     pub fn no_data(level: &str) -> Self {
         Self { level: level.into(), errno: 1329, sqlstate: "02000".into(), message: Vec::new() }
     }

@@ -46,6 +46,8 @@ pub struct Diagnostics {
     pub added: Option<Condition>,
     /// The conditions in Python's area whose handlers have ended.
     pub removed: Vec<Condition>,
+    /// The variables for which a note about a rounded value follows.
+    pub rounded: Vec<String>,
     /// A handler is running for `added`.
     is_handled: bool,
 }
@@ -115,7 +117,7 @@ impl Frame {
             Operation::EndHandler(exit) => {
                 let handler = self.handlers.pop().expect("only a condition leads into a handler");
                 if diagnostics.is_handled {
-                    diagnostics.replace(None);
+                    (diagnostics.added, diagnostics.is_handled) = (None, false);
                 } else if !diagnostics.is_cleared {
                     diagnostics.removed.push(handler.condition);
                 }

@@ -108,7 +108,7 @@ impl Context<'_> {
             let Link { parameters, routine, .. } =
                 caller.links.programs.iter().find(is_called).ok_or(Declined::Program)?;
             let mut frame = Frame::new(&routine.code);
-            routine.assign(&mut frame, parameters, arguments, arena)?;
+            routine.assign(&mut frame, parameters, arguments, Some(&mut Vec::new()), arena)?;
             Session::new(context.flags, caller.work, caller.locks, true).run_to_end(context, routine, &mut frame)?;
             require(frame.has_returned, Declined::Program).map(|()| frame.get(parameters.len(), arena))
         })

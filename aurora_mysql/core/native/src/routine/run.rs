@@ -128,7 +128,7 @@ impl<'a> Session<'a> {
             }
             (Action::Assign(targets), _) => {
                 let row = arena.alloc_slice_fill_copy(targets.len(), self.evaluate(context, first?, values, arena)?);
-                return routine.assign(frame, targets, row, arena).map(|()| Ending::Done);
+                return self.assign(routine, frame, targets, row, arena).map(|()| Ending::Done);
             }
             (&Action::Open(width), &Operation::Open(at)) => {
                 let mut cursor = Cursor::new(step.columns.clone(), width);
@@ -140,18 +140,25 @@ impl<'a> Session<'a> {
                 return Ok(Ending::Done);
             }
             (Action::Into(targets), &Operation::Fetch(at)) => {
-                routine.assign(frame, targets, frame.peek_row(at, arena).ok_or(Declined::Program)?, arena)?;
+                let row = frame.peek_row(at, arena).ok_or(Declined::Program)?;
+                self.assign(routine, frame, targets, row, arena)?;
                 frame.cursors[at].iter_mut().for_each(Cursor::skip_row);
                 return Ok(Ending::Done);
             }
             (Action::Call(inputs, outputs), _) => {
                 return self.call(context, (routine, frame), step, (inputs, outputs), arena).map(|()| Ending::Done);
             }
-            (Action::Into(targets), _) => self.query(context, first?, values, arena, |_, rows| match rows {
-                [] => Ok(0),
-                [row] => routine.assign(frame, targets, row, arena).map(|()| 1),
-                _ => Err(Declined::Value),
-            })?,
+            (Action::Into(targets), _) => {
+                return self.query(context, first?, values, arena, |session, rows| {
+                    require(rows.len() <= 1, Declined::Value)?;
+                    let earlier = session.diagnostics.rounded.len();
+                    rows.iter().try_for_each(|row| session.assign(routine, frame, targets, row, arena))?;
+                    let rounded = session.diagnostics.rounded.split_off(earlier);
+                    session.diagnostics.replace(None);
+                    (session.diagnostics.rounded, session.flags.results.row_count) = (rounded, Some(rows.len() as i64));
+                    Ok(if rows.is_empty() { Ending::NoRow } else { Ending::Done })
+                });
+            }
             (Action::Send(format), _) => {
                 self.get_client()?;
                 self.query(context, first?, values, arena, |it, rows| it.get_client()?.send(context, format, rows))?;
@@ -168,7 +175,25 @@ impl<'a> Session<'a> {
         };
         self.diagnostics.replace(None);
         self.flags.results.row_count = Some(row_count);
-        Ok(if row_count == 0 && matches!(step.action, Action::Into(_)) { Ending::NoRow } else { Ending::Done })
+        Ok(Ending::Done)
+    }
+
+    /// Assigns variables. Python rounds a decimal only if a handler would catch the note.
+    fn assign(
+        &mut self,
+        routine: &Routine,
+        frame: &mut Frame,
+        targets: &[Target],
+        row: Row,
+        arena: &Bump,
+    ) -> Attempt<()> {
+        routine.assign(frame, targets, row, None, arena).or_else(|reason| {
+            require(routine.code.find_handler(frame.position, &Condition::rounding()).is_none(), reason)?;
+            let mut rounded = Vec::new();
+            routine.assign(frame, targets, row, Some(&mut rounded), arena)?;
+            self.diagnostics.rounded.append(&mut rounded);
+            Ok(())
+        })
     }
 
     fn get_client(&mut self) -> Attempt<&mut Client> {
@@ -257,14 +282,14 @@ impl<'a> Session<'a> {
         let mut inner = Frame::new(&callee.code);
         for (part, &target) in step.parts.iter().zip(inputs) {
             let value = self.evaluate(context, part, routine.list_parameters(frame, part, arena)?, arena)?;
-            callee.assign(&mut inner, &[target], &[value], arena)?;
+            callee.assign(&mut inner, &[target], &[value], None, arena)?;
         }
         let earlier = std::mem::take(&mut self.diagnostics);
         self.diagnostics.replace(None);
         let outcome = self.run_to_end(context, callee, &mut inner).and_then(|()| {
             let (values, targets): (Vec<_>, Vec<_>) =
                 outputs.iter().map(|&(at, to)| (inner.get(at, arena), to)).unzip();
-            routine.assign(frame, &targets, &values, arena)
+            routine.assign(frame, &targets, &values, None, arena)
         });
         outcome.inspect_err(|_| self.diagnostics = earlier)
     }

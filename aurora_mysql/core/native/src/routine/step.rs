@@ -33,6 +33,8 @@ impl ReadLocks {
 
 #[derive(Deserialize)]
 pub struct Variable {
+    /// The name in a note about a rounded value. Without it, such a note is dropped.
+    name: Option<String>,
     storage: Storage,
     /// A trigger's variable stands for a column of NEW (true) or OLD, and has its stored value.
     pub column: Option<(bool, usize)>,
@@ -90,7 +92,7 @@ pub struct Step {
 impl Routine {
     /// Returns a variable as expressions see it, so a TIMESTAMP is in local time.
     pub fn read<'a>(&self, frame: &Frame, variable: usize, arena: &'a Bump) -> Attempt<Value<'a>> {
-        let Variable { storage, column } = &self.variables[variable];
+        let Variable { storage, column, .. } = &self.variables[variable];
         match (frame.get(variable, arena), storage, column) {
             (Value::DateTime(utc_us), Storage::DateTime { is_timestamp: true, .. }, Some(_))
                 if is_calendar_day(utc_us.div_euclid(DAY_US)) =>
@@ -112,14 +114,30 @@ impl Routine {
     }
 
     /// Converts values to the types of their variables, and assigns all of them or none.
-    pub fn assign<'a>(&self, frame: &mut Frame, targets: &[Target], values: Row<'a>, arena: &'a Bump) -> Attempt<()> {
+    ///
+    /// `rounded` receives the names for the notes about rounded decimals. Without it, such a value declines.
+    pub fn assign<'a>(
+        &self,
+        frame: &mut Frame,
+        targets: &[Target],
+        values: Row<'a>,
+        mut rounded: Option<&mut Vec<String>>,
+        arena: &'a Bump,
+    ) -> Attempt<()> {
         require(targets.len() == values.len(), Declined::Value)?;
         let (values, utc) = (arena.alloc_slice_copy(values), Zone::Fixed { offset_s: 0 });
         for (value, &(at, is_json)) in values.iter_mut().zip(targets).filter(|(value, _)| !value.is_null()) {
-            let Variable { storage, column } = &self.variables[at];
+            let Variable { name, storage, column } = &self.variables[at];
             // Unlike a column, a TIMESTAMP variable holds local time.
             let zone = if column.is_some() { &self.zone } else { &utc };
-            *value = contain(|| storage.convert(*value, is_json, zone, arena))?.ok_or(Declined::Value)?;
+            *value = match (contain(|| storage.convert(*value, is_json, zone, arena))?, &mut rounded) {
+                (Some(stored), _) => stored,
+                (None, Some(names)) if matches!(value, Value::Decimal(_)) => {
+                    names.extend(name.clone());
+                    contain(|| storage.round_decimal(*value, arena))?.ok_or(Declined::Value)?
+                }
+                _ => return Err(Declined::Value),
+            };
         }
         values.iter().zip(targets).for_each(|(&value, &(at, _))| frame.set(at, value));
         Ok(())

@@ -372,7 +372,7 @@ impl Runner {
         let Settings { status, mut flags, deprecates_eof, lock_timeout, .. } = self.settings;
         flags.may_call_python = waker == Waker::EventLoop;
         flags.results = SessionResults {
-            row_count: None,
+            row_count: (self.effects.statements > 0).then_some(self.effects.row_count),
             found_rows: self.effects.found_rows,
             last_insert_id: self.effects.last_insert_id,
         };
@@ -390,6 +390,10 @@ impl Runner {
         let execute = || plan.execute(&context, values, out, sequence);
         let (result, wait) = run_or_wait(core, &context, statement, page_waker, execute);
         self.wait = wait;
+        if has_programs && result.is_ok() && !context.options.is_autocommit {
+            let transaction = context.transaction();
+            require(!(transaction.is_new && transaction.tables.is_empty()), Declined::TransactionControl)?;
+        }
         if let Ok(Outcome::Rows { sent, .. }) = result {
             append_eof(out, sequence.wrapping_add(sent as u8), status, statement.warning_count, deprecates_eof);
         }
