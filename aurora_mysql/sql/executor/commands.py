@@ -37,6 +37,8 @@ from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 
 _LITERAL_KINDS = {int: "int", str: "text", Decimal: "decimal", float: "float", bytes: "bytes", type(None): None}
+#: The keywords that may be arguments of a CALL. Their values follow its literals.
+CALL_CONSTANTS = {"NULL": None, "FALSE": 0, "TRUE": 1}
 _RESULT_CHARSETS = ("utf8mb4", "utf8mb3")
 
 
@@ -94,12 +96,13 @@ def build_call(
     program, numbers = routine_program(routine), {index: number for number, index in enumerate(statement.literals)}
     require(all(parameter.mode == "IN" for parameter in program.parameters), PythonReason.STORED_PROGRAM)
     require(len(numbers) == len(params) and all(type(one) in _LITERAL_KINDS for one in params), PythonReason.DATA_TYPE)
-    sources: list[tuple[int, bool] | None] = []
+    sources, constants = [], {word: number for number, word in enumerate(CALL_CONSTANTS, len(params))}
+    params = [*params, *CALL_CONSTANTS.values()]
     for source, span, *_ in arguments:
         is_negated = source.startswith("- ")
         is_literal = len(span) == 1 + is_negated and span[-1] in numbers
-        require(is_literal or source.upper() == "NULL", PythonReason.STORED_PROGRAM)
-        sources.append((numbers[span[-1]], is_negated) if is_literal else None)
+        require(is_literal or source.upper() in constants, PythonReason.STORED_PROGRAM)
+        sources.append((numbers[span[-1]] if is_literal else constants[source.upper()], is_negated))
     ctx = _as_in_core(ctx)
     with enter_procedure(routine, ctx, services.engine.catalog):
         links = [Link('{"Call": ""}', [False] * len(arguments), get_runner(services).programs.find(ctx, program))]

@@ -19,7 +19,7 @@ from aurora_mysql.sql.context.statistics.native_statistics import StatementTag
 from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES
 from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, KnownStatements, Selector
 from aurora_mysql.sql.executor.command_output import ResultFormat
-from aurora_mysql.sql.executor.commands import build_call, build_command, require_native_hints
+from aurora_mysql.sql.executor.commands import CALL_CONSTANTS, build_call, build_command, require_native_hints
 from aurora_mysql.sql.executor.folded_statements import FoldedStatements
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
@@ -217,6 +217,7 @@ class NativeStatements:
             unbound = statement if isinstance(source, str) else source.statement
             call = build_call(unbound, self._services, ctx, params, is_binary=not isinstance(source, str))
             links += call.links
+            template = template._replace(params=(*params, *CALL_CONSTANTS.values()))
             return _native.Statement(call.native, tag, template, None, 0), frozenset()
         if cached is None or known.verb == "SET":
             if (name := classify_native(statement)) is None:

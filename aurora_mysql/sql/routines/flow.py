@@ -24,6 +24,23 @@ class Local(NamedTuple):
     type: ColumnType
 
 
+@dataclass(frozen=True, slots=True)
+class Names:
+    """The variables that an instruction sees: those of its block whose numbers are below `end`, and the outer ones."""
+
+    block: Mapping[str, Local] = field(default_factory=dict)
+    end: int = 0
+    outer: Names | None = None
+
+    def get(self, name: str) -> Local | None:
+        names: Names | None = self
+        while names is not None:
+            if (found := names.block.get(name)) is not None and found.number < names.end:
+                return found
+            names = names.outer
+        return None
+
+
 class Declare(NamedTuple):
     variables: Sequence[Local]
     default: str
@@ -52,7 +69,7 @@ Task = Declare | Test | Fail | CursorUse | nodes.Assign | nodes.Return | nodes.S
 
 class Instruction(NamedTuple):
     task: Task | None
-    names: Mapping[str, Local]
+    names: Names
 
 
 @dataclass(slots=True)
@@ -64,8 +81,8 @@ class _Label:
 class _Scope:
     """The declarations that a statement sees. `handlers` is the number of the innermost block that has some."""
 
-    names: Mapping[str, Local]
-    cursors: Mapping[str, tuple[int, Statement, Mapping[str, Local]]] = field(default_factory=dict)
+    names: Names
+    cursors: Mapping[str, tuple[int, Statement, Names]] = field(default_factory=dict)
     #: The targets of ITERATE and LEAVE.
     labels: Mapping[str, tuple[_Label, _Label]] = field(default_factory=dict)
     handlers: int | None = None
@@ -80,7 +97,7 @@ class Flow:
         self.instructions: list[Instruction] = []
         self.variables: list[Local] = []
         self._operations, self._scopes, self._cursor_count = list[object](), list[object](), 0
-        scope = _Scope({one.name: self._declare(one.name, one.type) for one in parameters})
+        scope = _Scope(Names({one.name: self._declare(one.name, one.type) for one in parameters}, len(parameters)))
         self._compile([body], scope)
         self._emit("Halt", scope)
         self.columns = {name: number for number, name in enumerate(columns, len(self.variables))}
@@ -125,14 +142,15 @@ class Flow:
 
     def _compile_block(self, block: nodes.Block, scope: _Scope) -> None:
         groups = [[self._declare(name, one.type) for name in one.names] for one in block.variables]
+        variables, outer = {one.name: one for group in groups for one in group}, scope.names
         cursors = dict(enumerate(block.cursors, self._cursor_count))
         self._cursor_count += len(cursors)
         if groups or cursors:
-            self._emit({"Reset": [[one.number for group in groups for one in group], list(cursors)]}, scope)
+            self._emit({"Reset": [[one.number for one in variables.values()], list(cursors)]}, scope)
         for group, declared in zip(groups, block.variables, strict=True):
             if declared.default != "NULL":
                 self._emit("Run", scope, Declare(group, declared.default))
-            scope = replace(scope, names={**scope.names, **{one.name: one for one in group}})
+            scope = replace(scope, names=Names(variables, group[-1].number + 1, outer))
         end, own = _Label(), {one.name: (number, one.query, scope.names) for number, one in cursors.items()}
         scope = replace(scope, cursors={**scope.cursors, **own}, labels={**scope.labels, block.label: (end, end)})
         self._compile(block.body, self._compile_handlers(block.handlers, scope, end) if block.handlers else scope)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -15,12 +15,13 @@ from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.core._native import Frame
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
-from aurora_mysql.sql.routines.flow import Local, Test
+from aurora_mysql.sql.routines.flow import Local, Names, Test
 from aurora_mysql.sql.routines.local_expressions import Name, name_user_variables, referenced_names, try_compile_local
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variable_binding import bind_variables
@@ -79,7 +80,7 @@ class Variables:
         rows: TriggerRows | None = None,
     ) -> None:
         self.runner, self.ctx, self.tx, self.frame, self.rows = runner, ctx, tx, frame, rows
-        self.names: Mapping[str, Local] = {}
+        self.names = Names()
 
     def resolve(self, name: Name) -> tuple[int, ColumnType, Value] | None:
         """Return the number, type and value of a variable or a row's column, or None for any other name."""
@@ -99,7 +100,7 @@ class Variables:
         row, _, column = (part.strip().strip("`") for part in source.lower().partition("."))
         if row == "new" and self.rows is not None and self.rows.find_position((row, column)) is not None:
             return (row, column) if self.rows.trigger.timing == "BEFORE" else None
-        return ("", name) if (name := source.strip("`").lower()) in self.names else None
+        return ("", name) if self.names.get(name := source.strip("`").lower()) else None
 
     def store(self, variable: Local, value: Value, row: int = 1) -> None:
         """Convert a value to the variable's type, and assign it. Messages name the number `row`."""
@@ -111,8 +112,10 @@ class Variables:
         """Set a user variable or a local variable."""
         if name.startswith("@"):
             self.ctx.user_variables[name[1:].strip("`")] = value
+        elif (variable := self.names.get(name)) is not None:
+            self.store(variable, value)
         else:
-            self.store(self.names[name], value)
+            raise mysql_error(1327, name)
 
     def assign_name(self, name: Name, value: Value) -> None:
         """Set a variable or a column of NEW."""

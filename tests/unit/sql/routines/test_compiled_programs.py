@@ -112,8 +112,15 @@ def test_a_declined_call_has_its_effects_once(run):
 
 def test_a_missing_row_without_a_handler_is_a_warning(run):
     run("CREATE PROCEDURE find(wanted INT) SELECT n INTO wanted FROM items WHERE id = wanted")
+    run.run_natively("CALL find(TRUE)")
     run.run_natively("CALL find(1)")
     assert [row[1] for row in run("CALL find(9)", "SHOW WARNINGS")] == [1329]
+
+
+def test_a_default_sees_only_earlier_declarations(run):
+    run("""CREATE PROCEDURE shadow(b INT) BEGIN
+        DECLARE a INT DEFAULT b; DECLARE b INT DEFAULT a + 1; SELECT a, b; END""")
+    assert run.run_natively("CALL shadow(1)") == [[(1, 2)], []]
 
 
 def test_rounding_stays_in_the_core_unless_its_note_is_seen(run):

@@ -51,13 +51,12 @@ impl Client {
     }
 }
 
-pub fn list_arguments<'a>(sources: &[Option<(usize, bool)>], literals: Row<'a>, arena: &'a Bump) -> Attempt<Row<'a>> {
-    let read = |source: &Option<(usize, bool)>| match source.map(|(at, is_negated)| (literals[at], is_negated)) {
-        None => Ok(Value::Null),
-        Some((value, false)) => Ok(value),
-        Some((Value::Int(number), true)) => Ok(Value::Int(-number)),
-        Some((Value::Float(number), true)) => Ok(Value::Float(-number)),
-        Some((Value::Decimal(digits), true)) => Ok(Value::Decimal(arena.alloc_slice_copy(&[b"-", digits].concat()))),
+pub fn list_arguments<'a>(sources: &[(usize, bool)], literals: Row<'a>, arena: &'a Bump) -> Attempt<Row<'a>> {
+    let read = |&(at, is_negated): &(usize, bool)| match literals[at] {
+        value if !is_negated => Ok(value),
+        Value::Int(number) => Ok(Value::Int(-number)),
+        Value::Float(number) => Ok(Value::Float(-number)),
+        Value::Decimal(digits) => Ok(Value::Decimal(arena.alloc_slice_copy(&[b"-", digits].concat()))),
         _ => Err(Declined::Value),
     };
     Ok(arena.alloc_slice_try_fill_iter(sources.iter().map(read))?)

@@ -53,9 +53,9 @@ enum Action {
     Delete,
     /// A stored program takes the rows.
     Fetch,
-    /// Each argument is a literal and whether it is negated, or NULL.
+    /// Each argument is a literal and whether it is negated.
     Call {
-        arguments: Vec<Option<(usize, bool)>>,
+        arguments: Vec<(usize, bool)>,
         is_binary: bool,
         merges_commits: bool,
     },
