@@ -47,7 +47,7 @@ OPTIONS = {
     "postgresql.fit_text": [[0, 1, 10_485_760], FLAGS],
 }
 #: These have a value only within a session.
-SESSION_OPCODES = {"session.found_rows", "session.last_insert_id"}
+SESSION_OPCODES = {"session.found_rows", "session.last_insert_id", "session.row_count"}
 
 
 def make_point(x, y, srid=0):
