@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from sqlglot import exp
@@ -17,7 +18,7 @@ from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, require
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions import parameters
@@ -52,6 +53,10 @@ _KEYWORD_FUNCTIONS = word_set("""
     MID MINUTE MOD MONTH NOW QUARTER REPEAT REPLACE REVERSE RIGHT ROW_COUNT SCHEMA SECOND SUBDATE SUBSTR SUBSTRING
     SYSDATE TIME TIMESTAMP TIMESTAMPADD TIMESTAMPDIFF TRUNCATE USER UTC_DATE UTC_TIME UTC_TIMESTAMP WEEK YEAR
 """)
+#: These work on the bytes of a binary string without being declared `bytewise`. Other functions read it as UTF-8.
+_BINARY_IF_ARGUMENT_IS = word_set("concat repeat char_length substr left")
+#: This collation compares exactly, including trailing spaces.
+_BYTE_TEXT = SqlType("string", collation="utf8mb4_0900_bin")
 #: How the row executor converts an argument to each kind of parameter. The themes add their own kinds.
 CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.STRING: to_text,
@@ -137,6 +142,8 @@ def _mark_bytewise(function: Function, e: FunctionCall) -> bool:
 
 def _build_row_form(context: BindContext, e: FunctionCall) -> Expr:
     function = FUNCTIONS[e.operation]
+    if e.is_bytewise or (e.operation in _BINARY_IF_ARGUMENT_IS and _has_binary_strings(e)):
+        return _build_bytewise(context, e)
     if (rule := row_rule.get(e.operation)) is not None:
         value = rule(context, e)
     else:
@@ -145,13 +152,30 @@ def _build_row_form(context: BindContext, e: FunctionCall) -> Expr:
     return add_lookups(e, value)
 
 
+def _has_binary_strings(e: FunctionCall) -> bool:
+    return e.type.kind == "binary" or (e.operation == "char_length" and e.args[0].type.has_bytes)
+
+
+def _build_bytewise(context: BindContext, e: FunctionCall) -> Expr:
+    """Apply a function of strings to texts that have one character for each byte."""
+    pairs = zip(FUNCTIONS[e.operation].parameters(len(e.args)), e.args, strict=True)
+    args = [to_byte_text(arg) if parameter is parameters.STRING else arg for parameter, arg in pairs]
+    is_binary = e.type.kind == "binary"
+    value = _build_row_form(context, replace(e, args=args, type=_BYTE_TEXT if is_binary else e.type, is_bytewise=False))
+    return conversions.call_udf(e.type, "my_latin1_bytes", value) if is_binary else value
+
+
+def to_byte_text(e: BoundExpr) -> BoundExpr:
+    text = conversions.call_udf(_BYTE_TEXT, "my_latin1_text", conversions.to_bytes(get_operand(e)))
+    return BoundExpr("byte_text", _BYTE_TEXT, (e,), row_form=text)
+
+
 def convert_arguments(e: FunctionCall) -> list[Expr]:
     """Return the row forms of the arguments, converted to the function's parameters."""
     wanted, converted = FUNCTIONS[e.operation].parameters(len(e.args)), []
     require(len(wanted) == len(e.args))
     for parameter, value in zip(wanted, e.values, strict=True):
-        # A function of strings works on the bytes of a binary one.
-        require(parameter in CONVERSIONS and (parameter is not parameters.STRING or value.type.kind != "binary"))
+        require(parameter in CONVERSIONS)
         converted.append(CONVERSIONS[parameter](value))
     return converted
 

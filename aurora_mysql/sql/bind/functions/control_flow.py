@@ -55,11 +55,17 @@ def _bind_extreme(binder: Binder, e: FunctionCall) -> None:
 @row_rule("greatest", "least")
 def _build_extreme(context: BindContext, e: FunctionCall) -> Expr:
     t, operator = e.type, ">" if e.operation == "greatest" else "<"
-    is_uniform = t.kind in ("string", "date", "datetime", "time") and all(arg.type.kind == t.kind for arg in e.args)
-    require(is_uniform or (t.kind != "wide" and all(arg.type.numeric for arg in e.args)))
+    is_uniform = t.kind in ("string", "binary", "date", "datetime", "time") and all(
+        arg.type.kind == t.kind for arg in e.args
+    )
+    require(
+        is_uniform
+        or all(arg.type.numeric for arg in e.args)
+        or {arg.type.kind for arg in e.args} == {"date", "datetime"}
+    )
     result, *others = (relabel(convert(value, t), t) for value in e.values)
     for other in others:
-        collation = (t.collation or context.settings.collation_connection) if t.textual else None
+        collation = (t.collation or context.settings.collation_connection) if t.kind == "string" else None
         wins = tree.Comparison(types.BOOL, (other, result), operator=operator, collation=collation)
         result = share([result, other], tree.Case(t, (wins, other, logic("not", wins), result, constant(None))))
     return result

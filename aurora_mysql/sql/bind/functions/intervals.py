@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from decimal import Decimal
 from functools import partial
 
@@ -11,13 +12,24 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_text, udf
+from aurora_mysql.sql.bind.row_forms.conversions import (
+    call_udf,
+    cast,
+    is_numeric_text,
+    to_any_number,
+    to_datetime,
+    to_double,
+    to_int,
+    to_number,
+    to_text,
+    unwrap_json,
+)
 from aurora_mysql.sql.bind.row_forms.dates import check_date, make_shift_opcode, make_unit_opcode
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.scalar.intervals import (
     DATE_UNITS,
@@ -89,30 +101,58 @@ def _bind_timestampadd(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bou
     return _bind_shift(binder, binder.bind(value, scope), binder.bind(amount, scope), unit_name(unit), 1)
 
 
+def _convert_amount(amount: Expr, unit: str) -> Expr:
+    """Return a string or a number. Only seconds and compound units have a fraction."""
+    t = amount.type
+    if "_" in unit:
+        return to_number(amount) if t.kind in ("float", "bit") else amount
+    if is_numeric_text(amount := unwrap_json(amount, is_whole=unit != "SECOND")) or t.kind == "binary":
+        return to_text(amount)
+    if (number := to_any_number(amount)).type.integral:
+        return number
+    return relabel(number, replace(number.type, display_scale=None)) if unit == "SECOND" else to_int(number)
+
+
 @row_rule("adddate", "subdate")
 def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
     (value, amount), (unit, sign), t = e.values, e.keywords[:2], e.type
-    is_simple = amount.type.integral or (amount.type.kind == "string" and unit != "SECOND")
-    if value.type.kind == "time" or not is_simple or "_" in unit:
-        require(t.kind == value.type.kind != "date" and t.temporal and (is_simple or unit == "SECOND"))
-        require(amount.type.kind in ("int", "string", "decimal") and amount.type.display_scale is None)
-        add = udf("my_time_add" if t.kind == "time" else "my_date_add", unit, sign, warns=True)
-        return tree.PythonCall(t, (value if t.kind == "time" else to_datetime(value), to_text(amount)), function=add)
+    if "null" in (value.type.kind, amount.type.kind):
+        return constant(None)
+    amount, value = _convert_amount(amount, unit), unwrap_json(value)
+    is_simple = "_" not in unit and (amount.type.integral or (amount.type.kind == "string" and unit != "SECOND"))
+    if not value.type.temporal and not (is_simple and value.type.kind == "string" and unit != "MICROSECOND"):
+        require(not e.args[0].may_be_time)
+        text = call_udf(t, "my_number_digits", to_double(value), warns=True) if value.type.numeric else to_text(value)
+        return call_udf(t, "my_date_add_text", text, to_text(amount), unit, sign, warns=True)
+    if t.kind == "time":
+        return call_udf(t, "my_time_add", value, to_text(amount), unit, sign, warns=True)
+    if not is_simple:
+        shifted = call_udf(
+            types.datetime(6), "my_date_add", to_datetime(value), to_text(amount), unit, sign, warns=True
+        )
+        return cast(t, shifted, "date") if t.kind == "date" else shifted
     if amount.type.kind == "string":
         amount = cast(types.INT, amount, "int")
-    result = call(types.datetime(t.scale), make_shift_opcode(unit, sign), check_date(value), amount)
+    result = call(
+        types.datetime(t.scale),
+        make_shift_opcode(unit, sign),
+        value if value.type.kind == "string" else check_date(value),
+        amount,
+    )
     if t.kind == "datetime":
         return result
     date = cast(types.DATE, result, "date")
     if t.kind == "date":
         return date
-    require(value.type.kind == "string" and unit != "MICROSECOND")
-    # The result for a string is as long as that string, unless the unit needs more. A fraction is left to DuckDB.
-    short = call(value.type, {"string": "limit_length"}, value, constant(_DATETIME_CHARS))
-    is_date = tree.Comparison(
-        types.BOOL, (call(types.INT, {"string": "length"}, short), constant(_DATE_CHARS)), operator="="
+    # The result for a string in a standard format is as long as that string, unless the unit needs more.
+    length = call(types.INT, {"string": "length"}, value)
+    is_date, is_datetime = (
+        tree.Comparison(types.BOOL, (length, constant(chars)), operator="=") for chars in (_DATE_CHARS, _DATETIME_CHARS)
     )
-    return share([value], tree.Case(t, (is_date, to_text(date if unit in DATE_UNITS else result), to_text(result))))
+    require(not e.args[0].may_be_time)
+    other = call_udf(t, "my_date_add_text", value, to_text(amount), unit, sign, warns=True)
+    branches = is_date, to_text(date if unit in DATE_UNITS else result), is_datetime, to_text(result)
+    return share([value], tree.Case(t, (*branches, is_null(value), constant(None), other)))
 
 
 @binds_syntax("timestampdiff")

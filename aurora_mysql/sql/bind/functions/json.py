@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     bind_call,
@@ -22,15 +24,16 @@ from aurora_mysql.sql.bind.functions.calls import (
 )
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_json
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant
+from aurora_mysql.sql.bind.row_forms.casts import apply_cast, cast_to_decimal
+from aurora_mysql.sql.bind.row_forms.conversions import call_udf, cast, to_document, to_json, to_text, udf
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.functions.registry import FUNCTIONS
-from aurora_mysql.sql.functions.scalar.json import JSON_STRING
+from aurora_mysql.sql.functions.scalar.json import JSON_STRING, count_whole_digits, make_range_error
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
 
@@ -47,13 +50,88 @@ def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Sc
     binder.context.pin_literals(returning)
     args = [binder.bind(document, scope), binder.bind(path, scope)]
     string = bind_call(binder, FUNCTIONS["json_value"], tuple(args))
-    cast = bind_cast_to(binder, string, returning.to) if isinstance(returning, exp.Cast) else None
+    to = bind_cast_to(binder, string, returning.to) if isinstance(returning, exp.Cast) else None
     defaults: list[int | None] = [None, None]
     for at, clause in enumerate(clauses):
         if not isinstance(clause, exp.Var):
             defaults[at] = len(args)
             args.append(binder.bind(clause, scope))
-    return make_call(binder, WITH_CLAUSES, JSON_STRING if cast is None else cast.type, args, cast, *defaults)
+    return make_call(binder, WITH_CLAUSES, JSON_STRING if to is None else to.type, args, to, *defaults)
+
+
+def _find_only_match(document: Expr, path: Expr) -> Expr:
+    if document.type.kind != "json":
+        return call_udf(types.JSON, "my_json_only_match", document, path)
+    return call(types.JSON, {"json": "extract"}, document, path, fallback=udf("my_json_only_match"))
+
+
+def _is_json_null(member: Expr) -> Expr:
+    return tree.Comparison(types.BOOL, (member, constant("null")), operator="=")
+
+
+def _unquote(member: Expr) -> Expr:
+    return call(JSON_STRING, {"json": "unquote"}, member, fallback=udf("my_json_unquote"))
+
+
+@row_rule("json_value")
+def _build_json_value(_: BindContext, e: FunctionCall) -> Expr:
+    member = _find_only_match(to_document(e.values[0]), to_text(e.values[1]))
+    return share([member], tree.Case(e.type, (_is_json_null(member), constant(None), _unquote(member))))
+
+
+@row_rule(WITH_CLAUSES)
+def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Expr:
+    (returning, on_empty, on_error), t, values = e.keywords, e.type, e.values
+    document, path = to_document(values[0]), to_text(values[1])
+    member = _find_only_match(document, path)
+
+    def act(default: int | None, error: MySQLError) -> Expr:
+        if default is None:
+            # This opcode has no result without arguments, so only the rows with the error need Python.
+            return call(
+                t,
+                {"json": "text"},
+                fallback=PythonFunction(partial(_raise, error.errno, error.sqlstate, error.message)),
+            )
+        if values[default].type.kind == "null":
+            return values[default]
+        return to_text(values[default]) if returning is None else apply_cast(context, returning, values[default])
+
+    matches = call_udf(types.JSON, "my_json_extract", document, path)
+    if document.type.kind == "json":
+        matches = call(types.JSON, {"json": "extract"}, document, path, fallback=udf("my_json_extract"))
+    empty, several = act(on_empty, mysql_error(3966, "json_value")), act(on_error, mysql_error(3967, "json_value"))
+    converted = tree.Coalesce(
+        t, (_convert_member(context, returning, member), act(on_error, make_range_error(returning)))
+    )
+    is_absent = tree.Or(types.BOOL, (is_null(document), _is_json_null(member)))
+    branches = is_absent, constant(None), is_null(member), tree.Case(t, (is_null(matches), empty, several)), converted
+    return share([document, path, member], tree.Case(t, branches))
+
+
+def _raise(errno: int, sqlstate: str, message: str, _: Run) -> None:
+    raise MySQLError(errno, sqlstate, message)
+
+
+def _convert_member(context: BindContext, returning: BoundCast | None, member: Expr) -> Expr:
+    """Return the value of JSON_VALUE, or NULL if ON ERROR applies."""
+    if returning is None or returning.target == "json":
+        return _unquote(member) if returning is None else member
+    t, target, digits = returning.type, returning.target, count_whole_digits(returning)
+    if t.textual:
+        text = _unquote(member)
+        if returning.length is None:
+            return apply_cast(context, returning, text)
+        length = call(types.INT, {"string": "length" if target == "binary" else "char_length"}, text)
+        fits = tree.Comparison(types.BOOL, (length, constant(returning.length)), operator="<=")
+        return share(
+            [text], tree.Case(t, (fits, apply_cast(context, replace(returning, length=None), text), constant(None)))
+        )
+    if target == "year":
+        return cast(t, call_udf(types.STRING, "my_json_returned", member, target, digits), "int")
+    opcode = make_opcode("json", "returned", target if t.temporal or t.integral else {"number": digits + 1})
+    text = call(types.STRING, opcode, member, fallback=udf("my_json_returned", target, digits))
+    return cast_to_decimal(t, text, warns=False) if target == "decimal" else apply_cast(context, returning, text)
 
 
 @row_rule("json_extract", "json_unquote", "json_length", "json_contains")
@@ -65,10 +143,11 @@ def _build_json(context: BindContext, e: FunctionCall) -> Expr:
 
 @row_rule("json_set")
 def _build_json_set(context: BindContext, e: FunctionCall) -> Expr:
-    if len(e.values) != 3 or e.values[0].type.kind != "json":
+    if e.values[0].type.kind != "json":
         return call_python(e)
-    document, path, value = convert_arguments(e)
-    return call(e.type, {"json": "set"}, document, path, _or_null(value), fallback=find_body(e))
+    document, *changes = convert_arguments(e)
+    operands = (_or_null(one) if at % 2 else one for at, one in enumerate(changes))
+    return call(e.type, {"json": "set"}, document, *operands, fallback=find_body(e))
 
 
 def _or_null(value: Expr) -> Expr:

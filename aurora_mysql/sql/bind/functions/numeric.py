@@ -5,15 +5,17 @@ from __future__ import annotations
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.functions.control_flow import forward_argument
-from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, to_operands
+from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, make_quotient, to_operands
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import conform, to_int, to_number
+from aurora_mysql.sql.bind.row_forms import wide_decimals
+from aurora_mysql.sql.bind.row_forms.conversions import conform, to_any_number, to_double, to_int, to_number
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.scalar.numeric import derive_rounded_type, find_integer_literal, read_constant_integer
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 
 #: No number has a digit this far from its point.
@@ -46,9 +48,12 @@ def _bind_rounding(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 
 @row_rule("round", "truncate", "floor", "ceiling")
 def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
+    decimals = to_int(e.values[1]) if len(e.values) > 1 else constant(0)
+    if e.type.kind == "wide":
+        how = constant(e.operation.removesuffix("ing"))
+        return wide_decimals.call_wide(e.type, "my_wide_round", [to_any_number(e.values[0])], decimals, how)
     (value,), t = to_operands(e.values[:1], e.type), e.type
     require(t.kind == "double" or value.type.kind != "double")
-    decimals = to_int(e.values[1]) if len(e.values) > 1 else constant(0)
     rounding = "nearest" if e.operation == "round" else e.operation
     opcode = make_opcode("arithmetic", "round", rounding, get_signedness(value.type))
     return conform(call(value.type, opcode, value, decimals), t)
@@ -56,10 +61,22 @@ def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
 
 @row_rule("abs")
 def _build_abs(_: BindContext, e: FunctionCall) -> Expr:
+    if e.type.kind == "wide":
+        return wide_decimals.calculate(e.type, "abs", *e.values)
     return call(e.type, make_opcode("arithmetic", "abs", get_signedness(e.type)), *to_operands(e.values, e.type))
 
 
-row_rule("sign")(lambda _, e: call(e.type, {"arithmetic": "sign"}, to_number(e.values[0])))
+row_rule("sign")(
+    lambda _, e: call(
+        e.type, {"arithmetic": "sign"}, (to_double if e.values[0].type.kind == "wide" else to_number)(e.values[0])
+    )
+)
+
+
+@row_rule("log")
+def _build_log(_: BindContext, e: FunctionCall) -> Expr:
+    *base, natural = (call(types.DOUBLE, {"math": "ln"}, to_double(value)) for value in e.values)
+    return make_quotient(e.type, (natural, *base)) if base else natural
 
 
 @row_rule("rand")

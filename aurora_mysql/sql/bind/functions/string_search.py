@@ -15,7 +15,7 @@ from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, conv
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import compare
-from aurora_mysql.sql.bind.row_forms.conversions import to_int, to_text, udf
+from aurora_mysql.sql.bind.row_forms.conversions import call_udf, to_int, to_text, udf
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -45,6 +45,9 @@ from aurora_mysql.sql.type_rules.collations import (
 )
 from aurora_mysql.sql.udf.registry import find_udf
 
+#: DuckDB pads to a greater length, because it checks the size of the result.
+_MAX_PADDED_WEIGHTS = 256
+
 
 @row_rule("locate", "instr", "find_in_set")
 def _build_search(context: BindContext, e: FunctionCall) -> Expr:
@@ -52,18 +55,19 @@ def _build_search(context: BindContext, e: FunctionCall) -> Expr:
     args = e.args[::-1] if name == "instr" else e.args
     if name == "find_in_set" and (definition := find_set_definition(args[1])) is not None:
         return tree.PythonCall(e.type, tuple(map(to_text, e.values)), function=udf("my_find_set_member", definition))
-    require(all(arg.type.kind not in ("binary", "bit", "json") for arg in args[:2]))
     needle, text = (to_text(get_operand(arg)) for arg in args[:2])
-    collation = (find_search_collation if name == "find_in_set" else find_locate_collation)(context.settings, args)
-    require(has_plain_ascii(collation))
+    collation = (find_search_collation if name == "find_in_set" else find_locate_collation)(
+        context.settings, list(map(as_searched, args))
+    )
+    needs_python = is_sensitive_language(collation) or not has_plain_ascii(collation)
     if name == "find_in_set":
         opcode, fallback = make_opcode("string", name, is_ci(collation)), udf("my_find_in_set_in", collation)
-        if is_sensitive_language(collation):
+        if needs_python:
             return tree.PythonCall(e.type, (needle, text), function=fallback)
         return call(e.type, opcode, needle, text, fallback=fallback)
     search, start = find_udf("my_locate_in"), to_int(e.values[2]) if args[2:] else constant(1)
     fallback = python(lambda part, whole, first: first and search(part, whole, first, collation))
-    if is_sensitive_language(collation):
+    if needs_python:
         return tree.PythonCall(e.type, (needle, text, start), function=fallback)
     return call(e.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
 
@@ -74,7 +78,10 @@ binds_call("field")(lambda binder, e: check_mix(binder.context.settings, e.args,
 @row_rule("field")
 def _build_field(context: BindContext, e: FunctionCall) -> Expr:
     subject, *choices = e.args
-    require(all(arg.type.kind == "string" for arg in e.args) or all(arg.type.numeric for arg in e.args))
+    require(
+        {arg.type.kind for arg in e.args} in ({"string"}, {"binary"}, {"date"})
+        or all(arg.type.numeric for arg in e.args)
+    )
     tests = (compare(context, "=", subject, choice) for choice in choices)
     branches = (part for number, test in enumerate(tests, 1) for part in (test, constant(number)))
     return share(e.values[:1], tree.Case(e.type, (*branches, constant(0))))
@@ -89,7 +96,7 @@ def _check_strcmp(binder: Binder, e: FunctionCall) -> None:
 
 @row_rule("strcmp")
 def _build_strcmp(context: BindContext, e: FunctionCall) -> Expr:
-    require(all(arg.type.kind == "string" for arg in e.args))
+    require({arg.type.kind for arg in e.args} in ({"string"}, {"binary"}))
     greater, less = (compare(context, operator, *e.args) for operator in "><")
     return share(e.values, call(e.type, make_opcode("arithmetic", "subtract", "signed"), greater, less))
 
@@ -106,12 +113,11 @@ def _warn_about_binary_mix(binder: Binder, e: FunctionCall) -> None:
 
 @row_rule("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")
 def _build_regexp(context: BindContext, e: FunctionCall) -> Expr:
-    require(all(arg.type.kind != "json" for arg in e.args))
     function, values = FUNCTIONS[e.operation], convert_arguments(e)
     evaluate, variables = function.evaluate, context.plan_ctx.services.variables
     assert evaluate is not None
     defaults: Sequence[Any] = function.list_defaults(len(values))
-    case = "" if parameters.is_case_sensitive(e.args) else "i"
+    case = "" if parameters.is_case_sensitive(list(map(as_searched, e.args))) else "i"
 
     def search(run: Run, *arguments: Any) -> Any:
         if None in arguments:
@@ -133,6 +139,19 @@ def _bind_weight_string(binder: Binder, node: exp.WeightString, scope: Scope) ->
         else:
             value = bind_cast_to(binder, value, target)
     return make_call(binder, "weight_string", types.BINARY, [value], length)
+
+
+@row_rule("weight_string")
+def _build_weight_string(context: BindContext, e: FunctionCall) -> Expr:
+    (value,), (length,) = e.values, e.keywords
+    if value.type.kind == "binary" or not value.type.textual:
+        return value if value.type.textual else constant(None)
+    require(length <= _MAX_PADDED_WEIGHTS)
+    collation = value.type.collation or context.settings.collation_connection
+    return call_udf(e.type, "my_weight_string", to_text(value), collation, length)
+
+
+row_rule("charset", "collation", "coercibility")(lambda _, e: constant(e.keywords[0]))
 
 
 @binds_call("charset", "collation")

@@ -6,12 +6,14 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     CONVERSIONS,
     binds_call,
     binds_syntax,
+    call_python,
     convert_arguments,
     find_body,
     make_call,
@@ -19,12 +21,13 @@ from aurora_mysql.sql.bind.functions.calls import (
 )
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
-from aurora_mysql.sql.bind.row_forms.conversions import to_int, to_text
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
+from aurora_mysql.sql.bind.row_forms.casts import convert_charset
+from aurora_mysql.sql.bind.row_forms.conversions import call_udf, compute, to_int, to_number, to_text
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SAME_STRING
@@ -33,14 +36,26 @@ from aurora_mysql.sql.functions.scalar.network import PACKED_ADDRESS
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
 from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, comparison_collation
+from aurora_mysql.sql.udf.registry import find_udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
 
 CONVERSIONS[PACKED_ADDRESS] = lambda value: value if value.type.kind == "binary" else constant(None)
-CONVERSIONS[NUMERAL] = to_text
+_QUOTED = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\x1a": "\\Z"})
+
+
+def _to_numeral(value: Expr) -> Expr:
+    is_bits = value.type.kind == "bit" or (value.type.kind == "binary" and isinstance(value, tree.Constant))
+    return to_text(to_number(value) if is_bits else value)
+
+
+CONVERSIONS[NUMERAL] = _to_numeral
+row_rule("bin")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 2))
+row_rule("oct")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 8))
+row_rule("space")(lambda _, e: call(e.type, {"string": "repeat"}, constant(" "), to_int(e.values[0])))
 
 
 def _list_texts(e: FunctionCall) -> list[Expr]:
-    require(all(value.type.kind not in ("binary", "bit") for value in e.values) and e.type.kind != "binary")
+    require(e.type.kind != "binary")
     return [to_text(value) for value in e.values]
 
 
@@ -84,6 +99,14 @@ row_rule("replace")(lambda context, e: call(e.type, {"string": "replace"}, *_lis
 row_rule("ascii")(lambda context, e: call(e.type, {"string": "ascii"}, conversions.to_bytes(e.values[0])))
 
 
+@row_rule("ord")
+def _build_ord(_: BindContext, e: FunctionCall) -> Expr:
+    (value,) = e.values
+    if (codec := value.type.byte_codec) is not None:
+        return call_udf(e.type, "my_first_code", value, codec)
+    return call(e.type, {"string": "ascii"}, value) if value.type.kind == "binary" else call_python(e)
+
+
 @binds_syntax("char")
 def _bind_char(binder: Binder, node: exp.Chr, scope: Scope) -> BoundExpr:
     codes, charset = [binder.bind(arg, scope) for arg in node.expressions], node.args.get("charset")
@@ -91,6 +114,39 @@ def _bind_char(binder: Binder, node: exp.Chr, scope: Scope) -> BoundExpr:
         return make_call(binder, "char", types.BINARY, codes, None)
     t = derive_converted_type(types.BINARY, charset.name)
     return make_call(binder, "char", t, codes, charset.name, is_implicit=t.kind == "binary")
+
+
+@row_rule("char")
+def _build_char(context: BindContext, e: FunctionCall) -> Expr:
+    (charset,), join = e.keywords, find_udf("my_char")
+    require(str(charset).lower() not in WIDE_CHARSETS)
+    function = PythonFunction(lambda _, *codes: join(*codes), is_pure=True)
+    data = tree.PythonCall(types.BINARY, tuple(map(to_int, e.values)), function=function)
+    return data if e.type.kind == "binary" else convert_charset(context, data, charset)
+
+
+@row_rule("quote")
+def _build_quote(_: BindContext, e: FunctionCall) -> Expr:
+    escaped, mark = compute(e.type, lambda text: text.translate(_QUOTED), *_list_texts(e)), constant("'")
+    return tree.Coalesce(e.type, (call(e.type, {"string": "concat"}, mark, escaped, mark), constant("NULL")))
+
+
+@row_rule("format")
+def _build_format(_: BindContext, e: FunctionCall) -> Expr:
+    value, decimals = e.values[0], to_int(e.values[1])
+    number = drop_branch_text(value) if value.type.kind == "wide" else to_number(value)
+    if number.type.kind == "double":  # it is rounded half to even first
+        number = call_udf(types.DOUBLE, "my_round_double", number, compute(types.INT, max, decimals, constant(0)), 1)
+    names = (tree.Coalesce(types.STRING, (to_text(one), constant("NULL"))) for one in e.values[2:])
+    locales = (call_udf(types.STRING, "my_known_locale", name, warns=True) for name in names)
+    return share([decimals], call_udf(e.type, "my_format", to_text(number), decimals, *locales))
+
+
+@row_rule("st_geohash")
+def _build_geohash(_: BindContext, e: FunctionCall) -> Expr:
+    *point, length = e.values
+    coordinates = map(conversions.to_bytes if len(point) == 1 else conversions.to_double, point)
+    return call_udf(e.type, "my_spatial_varchar", e.operation, *coordinates, to_int(length))
 
 
 @binds_syntax("trim")
@@ -121,9 +177,8 @@ def _build_elt(context: BindContext, e: FunctionCall) -> Expr:
 
 @row_rule("hex")
 def _build_hex(context: BindContext, e: FunctionCall) -> Expr:
-    if e.values[0].type.integral:
-        return tree.PythonCall(e.type, (conversions.to_bits(e.values[0]),), function=python("{:X}".format))
-    require(e.values[0].type.kind in ("string", "binary"))
+    if (value := e.values[0]).type.numeric:
+        return compute(e.type, "{:X}".format, conversions.to_bits(value if value.type.integral else to_int(value)))
     return call(e.type, {"string": "hex"}, conversions.to_bytes(e.values[0]))
 
 
@@ -133,3 +188,10 @@ def _check_aes(binder: Binder, e: FunctionCall) -> None:
         raise unsupported("key derivation functions")
     if len(e.args) < 3 and not binder.context.settings.block_encryption_mode.endswith("-ecb"):
         raise mysql_error(1582, e.operation)
+
+
+@row_rule("aes_encrypt", "aes_decrypt")
+def _build_aes(context: BindContext, e: FunctionCall) -> Expr:
+    mode, (data, key, *vector) = context.settings.block_encryption_mode, convert_arguments(e)
+    # ECB ignores the vector, even if it is NULL.
+    return call_udf(e.type, f"my_{e.operation}", data, key, "" if mode.endswith("-ecb") else vector[0], mode)

@@ -7,20 +7,31 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_double, to_int, udf
+from aurora_mysql.sql.bind.row_forms.conversions import (
+    call_udf,
+    cast,
+    compute,
+    to_datetime,
+    to_double,
+    to_int,
+    to_text,
+    to_time,
+    udf,
+    unwrap_json,
+)
 from aurora_mysql.sql.bind.row_forms.dates import check_date, convert, make_shift_opcode, to_local, to_utc
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.functions.scalar.clock import READS_UTC
+from aurora_mysql.sql.functions.scalar.clock import READS_UTC, UNIX_TIME_END
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import (
     ZERO_DATE_FUNCTION,
@@ -40,6 +51,8 @@ _DATE_FIELDS = {
     "dayofyear": "day_of_year", "dayofweek": "day_of_week", "weekday": "weekday", "last_day": "last_day",
 }  # fmt: skip
 _TIME_FIELDS = ("hour", "minute", "second", "microsecond")
+#: TO_DAYS('0001-01-01')
+_FIRST_DAY = 366
 #: GET_FORMAT's patterns for a DATE, a TIME and a DATETIME.
 _FORMATS = {
     "USA": ("%m.%d.%Y", "%h:%i:%s %p", "%Y-%m-%d %H.%i.%s"),
@@ -53,8 +66,7 @@ _FORMATS = {
 def _extract(e: FunctionCall, field: str) -> Expr:
     (value,) = e.values
     if field in _TIME_FIELDS:
-        require(value.type.temporal)
-        return call(e.type, {"date": field}, value)
+        return call(e.type, {"date": field}, value if value.type.temporal else to_time(value))
     require(field in _DATE_FIELDS)
     return call(e.type, {"date": _DATE_FIELDS[field]}, check_date(value))
 
@@ -73,7 +85,16 @@ def _build_extract(context: BindContext, e: FunctionCall) -> Expr:
     field = e.keywords[0].lower()
     if field == "week" and context.settings.default_week_format:
         return _build_week(context, e)
-    require(e.values[0].type.kind != "time")  # EXTRACT keeps its sign
+    (value,), (unit,) = e.values, e.keywords
+    has_time = field.rpartition("_")[2] in _TIME_FIELDS
+    if has_time and value.type.kind == "time":  # EXTRACT keeps its sign
+        return call_udf(e.type, "my_extract_time", value, unit)
+    if has_time and not value.type.temporal:
+        require(not e.args[0].is_date_string)
+        name, given = ("number", to_double(value)) if value.type.numeric else ("text", to_text(value))
+        return call_udf(e.type, f"my_extract_{name}", given, unit, warns=True)
+    if field == "week" or (has_time and "_" in field):
+        return call_udf(e.type, "my_extract", to_datetime(value), unit)
     if field != "year_month":
         return _extract(e, field)
     hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), _extract(e, "year"), constant(100))
@@ -85,9 +106,22 @@ def _build_week(context: BindContext, e: FunctionCall) -> Expr:
     name = "yearweek" if e.operation == "yearweek" else "week"
     value, *given = e.values
     default = context.settings.default_week_format if name == "week" else 0
-    require(all(mode.type.kind == "int" for mode in given))
-    mode = tree.Coalesce(types.INT, (*given, constant(0))) if given else constant(default)
+    mode = tree.Coalesce(types.INT, (*map(to_int, given), constant(0))) if given else constant(default)
     return tree.PythonCall(e.type, (to_datetime(value), mode), function=udf(f"my_{name}"))
+
+
+def _count_seconds(time: dt.datetime) -> int:
+    return (time - dt.datetime.min + dt.timedelta(_FIRST_DAY)) // dt.timedelta(seconds=1)
+
+
+def _find_day(number: int) -> dt.date | ZeroDate:
+    ordinal = number - _FIRST_DAY + 1
+    return dt.date.fromordinal(ordinal) if 1 <= ordinal <= dt.date.max.toordinal() else ZERO_DATE
+
+
+row_rule("to_seconds")(lambda _, e: compute(e.type, _count_seconds, to_datetime(e.values[0])))
+row_rule("from_days")(lambda _, e: compute(e.type, _find_day, to_int(e.values[0])))
+row_rule("get_format")(lambda _, e: constant(e.keywords[0] if e.keywords else None))
 
 
 @row_rule("datediff")
@@ -106,7 +140,10 @@ def _bind_cast_function(binder: Binder, e: FunctionCall) -> None:
 
 @row_rule("date", "time", "timestamp")
 def _build_cast_function(context: BindContext, e: FunctionCall) -> Expr:
-    require(len(e.values) == 1 and (e.type.kind == "date" or e.values[0].type.temporal))
+    if len(e.args) > 1:
+        return _add_time(e.type, e.values[0], _to_addend(e.args[1]), 1)
+    if e.type.kind != "date" and not e.values[0].type.temporal:
+        return (to_time if e.type.kind == "time" else to_datetime)(e.values[0])
     return convert(context, e.type, e.values[0])
 
 
@@ -122,7 +159,6 @@ def _bind_zero_date(binder: Binder, node: exp.Anonymous, _: Scope) -> BoundExpr:
 
 @row_rule("str_to_date")
 def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
-    require(e.type.kind != "time" and all(value.type.kind == "string" for value in e.values))
     parse = udf("my_str_to_date", context.settings.date_rules.bits, warns=True)
 
     def parse_real_date(run: tree.Run, text: str | None, pattern: str | None) -> Any:
@@ -130,7 +166,11 @@ def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
             raise tree.RestartInDuckDB  # a zero date
         return result
 
-    parsed = tree.PythonCall(types.datetime(6), tuple(e.values), function=tree.PythonFunction(parse_real_date))
+    parsed = tree.PythonCall(
+        types.datetime(6), tuple(map(to_text, e.values)), function=tree.PythonFunction(parse_real_date)
+    )
+    if e.type.kind == "time":
+        return compute(e.type, lambda time: time - dt.datetime.min, parsed)
     return cast(e.type, parsed, "date") if e.type.kind == "date" else parsed
 
 
@@ -140,13 +180,17 @@ def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
 
 @row_rule("sec_to_time")
 def _build_sec_to_time(_: BindContext, e: FunctionCall) -> Expr:
-    require(e.values[0].type.integral)
     return _to_clamped_time(e, to_double(e.values[0]))
 
 
 @row_rule("timediff")
 def _build_timediff(_: BindContext, e: FunctionCall) -> Expr:
-    require({value.type.kind for value in e.values} in ({"time"}, {"datetime"}))
+    kinds = {value.type.kind for value in e.values}
+    if "string" in kinds:
+        require(not any(arg.is_date_string or arg.type.numeric for arg in e.args))
+        has_date = int(not kinds.isdisjoint(("date", "datetime")))
+        return call_udf(e.type, "my_timediff", *map(to_text, e.values), has_date, warns=True)
+    require(kinds in ({"time"}, {"datetime"}, {"date"}))
     operands = tuple(value if value.type.kind == "time" else to_datetime(value) for value in e.values)
     subtract = python(lambda end, start: (end - start).total_seconds())
     return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, operands, function=subtract))
@@ -163,13 +207,31 @@ def _bind_addtime(_: Binder, e: FunctionCall) -> None:
 
 @row_rule("addtime", "subtime")
 def _build_addtime(_: BindContext, e: FunctionCall) -> Expr:
-    (value, addend), sign = e.values, 1 if e.operation == "addtime" else -1
-    require(value.type.kind in ("time", "datetime") and addend.type.kind == "time")
+    value, addend, sign = e.values[0], _to_addend(e.args[1]), 1 if e.operation == "addtime" else -1
     if value.type.kind == "time":
         add = python(lambda start, more: (start + sign * more).total_seconds())
         return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, (value, addend), function=add))
+    if value.type.temporal:
+        return _add_time(e.type, value, addend, sign)
+    if is_datetime_literal(e.args[0]):
+        return to_text(_add_time(types.datetime(6 if derive_precision(*e.args) else 0), value, addend, sign))
+    require(value.type.textual)
+    signed = compute(addend.type, lambda time: sign * time, addend)
+    return call_udf(e.type, "my_text_plus_time", to_text(value), signed, int(e.args[0].is_date_string), warns=True)
+
+
+def _to_addend(e: BoundExpr) -> Expr:
+    """Return the time that ADDTIME, SUBTIME or TIMESTAMP adds. It is NULL for a date or a datetime."""
+    if e.type.kind in ("date", "datetime") or is_datetime_literal(e):
+        return constant(None)
+    if e.type.textual and not e.is_date_string and not e.is_literal:
+        return call_udf(types.time(6), "my_added_time", to_text(unwrap_json(get_operand(e))), warns=True)
+    return to_time(get_operand(e))
+
+
+def _add_time(t: SqlType, value: Expr, addend: Expr, sign: int) -> Expr:
     amount = tree.PythonCall(types.INT, (addend,), function=python(lambda more: more // dt.timedelta(microseconds=1)))
-    return call(e.type, make_shift_opcode("MICROSECOND", sign), value, amount)
+    return call(t, make_shift_opcode("MICROSECOND", sign), to_datetime(value), amount)
 
 
 @binds_call("date_format", "from_unixtime")
@@ -181,7 +243,9 @@ def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
 
 
 def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Expr:
-    require(context.settings.lc_time_names.lower() == "en_us" and pattern.type.kind == "string")
+    pattern, locale = to_text(pattern), context.settings.lc_time_names
+    if locale != DEFAULT_LOCALE:
+        return call_udf(t, "my_locale_date_format", to_datetime(value), pattern, locale)
     return call(t, {"date": "format"}, to_datetime(value), pattern, fallback=python(temporal_format.date_format))
 
 
@@ -212,16 +276,25 @@ def _build_clock(context: BindContext, e: FunctionCall) -> Expr:
 def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
     value: Expr = tree.CurrentTime(types.datetime())
     if e.args:
-        require(e.values[0].type.kind in ("date", "datetime", "string"))
-        value = to_utc(e.values[0], context.settings)
+        value = to_utc(check_date(e.values[0]), context.settings)
     return call(e.type, make_opcode("date", "to_epoch", e.type.scale), value)
+
+
+def _convert_epoch(seconds: float) -> dt.datetime | None:
+    if not 0 <= seconds < UNIX_TIME_END:
+        return None
+    whole_us, rest = divmod(seconds * 1e6, 1)
+    return dt.datetime(1970, 1, 1) + dt.timedelta(microseconds=int(whole_us) + (rest >= 0.5))
 
 
 @row_rule("from_unixtime")
 def _build_from_unixtime(context: BindContext, e: FunctionCall) -> Expr:
     value, *pattern = e.values
-    require(value.type.integral)
-    local = to_local(call(types.datetime(), {"date": "from_epoch"}, to_int(value)), context.settings)
+    if value.type.integral:
+        utc = call(types.datetime(), {"date": "from_epoch"}, to_int(value))
+    else:
+        utc = compute(types.datetime(6), _convert_epoch, to_double(value))
+    local = to_local(utc, context.settings)
     return _format(context, e.type, local, *pattern) if pattern else local
 
 
@@ -237,3 +310,8 @@ def _bind_at_time_zone(binder: Binder, node: exp.AtTimeZone, scope: Scope) -> Bo
     if not (is_column or value.type.kind == "null" or TYPED_LITERAL in node.this.meta):
         raise mysql_error(3998)
     return make_call(binder, "at time zone", SqlType("datetime", zero=value.type.zero), [value])
+
+
+@row_rule("at time zone")
+def _build_at_time_zone(context: BindContext, e: FunctionCall) -> Expr:
+    return cast(e.type, to_utc(e.values[0], context.settings), "fraction", 0, "truncate")

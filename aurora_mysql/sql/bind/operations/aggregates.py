@@ -173,6 +173,7 @@ def compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], m
         variance = make(t, conversions.to_double(value), _VARIANCES[name])
         return call(t, {"math": "sqrt"}, variance) if name.startswith("std") else variance
     if name in ("bit_and", "bit_or", "bit_xor"):
+        require(value.type.integral or value.type.kind == "null")
         return make(t, conversions.to_bits(value), name)
     require(name in ("json_arrayagg", "json_objectagg"))
     return _compute_json_aggregate(values, make)

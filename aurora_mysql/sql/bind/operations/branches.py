@@ -18,6 +18,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_stored_text,
     to_text,
     to_unrounded,
+    unwrap_json,
 )
 from aurora_mysql.sql.bind.row_forms.nodes import require, share
 from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
@@ -126,7 +127,7 @@ def _make_case(context: BindContext, e: BoundCase) -> Expr:
         require(all(side.type.kind != "json" for side in (e.args[0], *e.conditions)))
         conditions = [compare(context, "=", e.args[0], value, is_listed=True) for value in e.conditions]
     else:
-        conditions = [to_condition(get_operand(condition)) for condition in e.conditions]
+        conditions = [to_condition(unwrap_json(get_operand(condition))) for condition in e.conditions]
 
     def choose(t: SqlType, to_type: Callable[[Expr], Expr]) -> Expr:
         *results, default = (to_type(get_operand(result)) for result in e.results)

@@ -12,15 +12,13 @@ from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
-from aurora_mysql.sql.bind.operations.operators import get_signedness
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, dates
-from aurora_mysql.sql.bind.row_forms.conversions import cast, to_double, to_number
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, require
+from aurora_mysql.sql.bind.row_forms.casts import apply_cast
+from aurora_mysql.sql.bind.row_forms.nodes import require
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, SuppliedValue, relabel
+from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, SuppliedValue
 from aurora_mysql.sql.bound_tree.operators import ColumnConversion
 from aurora_mysql.sql.bound_tree.tree import Expr, Parameter, Relabel
 from aurora_mysql.sql.functions import column_coercion
@@ -31,8 +29,6 @@ from aurora_mysql.sql.type_rules.casts import derive_cast_type
 from aurora_mysql.sql.type_rules.collations import derive_collated_type
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 
-#: DuckDB pads to a greater length, because it checks the memory for the results of many rows together.
-_MAX_PADDED_BYTES = 4096
 #: `BoundCast.target`, by sqlglot's name of the type.
 _TARGETS = {
     **dict.fromkeys(("CHAR", "VARCHAR", "CHARACTER_SET", "NCHAR", "TEXT", "NVARCHAR"), "string"),
@@ -40,11 +36,6 @@ _TARGETS = {
     **{"BIGINT": "int", "INT": "int", "UBIGINT": "uint", "UINT": "uint", "TIMESTAMP": "datetime"},
     **{name: name.lower() for name in ("DECIMAL", "DOUBLE", "FLOAT", "DATE", "DATETIME", "TIME", "YEAR", "JSON")},
 }
-
-
-def _warn_always(value: Expr) -> Expr:
-    """Return the operand of CAST, which warns about a TEXT value too."""
-    return value if value.type.warns_as_number else relabel(value, value.type.without_declaration())
 
 
 @binds(exp.Cast, exp.TryCast)
@@ -68,45 +59,17 @@ def bind_cast_to(binder: Binder, e: BoundExpr, to: exp.DataType) -> BoundCast:
         if name != "USER-DEFINED" or shape not in GEOMETRY_TYPES:
             raise misplaced_array_error() if name == "ARRAY" else unsupported(f"CAST AS {name}")
         t = types.from_column_type(ColumnType(shape))
-        return binder.add_row_form(BoundCast("cast", t, (e,), target="geometry"), None)
+        return binder.add_row_form(BoundCast("cast", t, (e,), target="geometry"), _make_cast)
     charset = get_charset(detail.name).name if target == "string" and detail is not None else None
     target, sizes = "binary" if charset == "binary" else target, [int(size.name) for size in to.expressions]
     t = derive_cast_type(binder.context.settings, e.type, target, sizes, charset)
     result = BoundCast("cast", t, (e,), target=target, length=sizes[0] if sizes else None, charset=charset)
     result.is_implicit = target == "binary"
-    return binder.add_row_form(result, None if target == "year" else _make_cast)
+    return binder.add_row_form(result, _make_cast)
 
 
 def _make_cast(context: BindContext, e: BoundCast) -> Expr:
-    (value,), t, length = e.values, e.type, e.length
-    if t.kind in ("int", "uint"):
-        number = value if value.type.integral else conversions.to_int(_warn_always(value))
-        if t.kind == "uint" and value.type.kind == "string" and not conversions.get_members(value.type):
-            return tree.PythonCall(t, (value,), function=conversions.udf("my_uint", warns=True))
-        require(t.kind == "int" or value.type.integral)
-        return cast(t, number, get_signedness(t))
-    if t.kind == "decimal":
-        is_text = value.type.kind == "string" and not conversions.get_members(value.type)
-        return cast(t, value if is_text else to_number(value), "decimal", t.precision, t.scale)
-    if t.kind in ("double", "float"):
-        return cast(t, to_double(value), t.kind)
-    if t.temporal:
-        return dates.convert(context, t, value)
-    if t.kind == "json":
-        if value.type.kind == "string":
-            return tree.PythonCall(t, (value,), function=conversions.udf("my_json_normal"))
-        return conversions.to_json(value)
-    require(t.kind in ("string", "binary"))
-    if t.kind == "binary":
-        data = conversions.to_bytes(value)
-        if length is None:
-            return tree.Relabel(t, (data,))
-        require(length <= _MAX_PADDED_BYTES)
-        return tree.PythonCall(t, (data,), function=conversions.udf("my_binary_cast", length, warns=True))
-    if t.charset in (None, "utf8mb4") and value.type.kind != "binary":
-        text, cut = conversions.to_text(value), conversions.udf("my_char_cast", warns=True)
-        return text if length is None else call(t, {"string": "limit_length"}, text, constant(length), fallback=cut)
-    raise NoRowFormError
+    return apply_cast(context, e, e.values[0])
 
 
 @binds(exp.Collate)

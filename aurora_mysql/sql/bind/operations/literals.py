@@ -14,7 +14,7 @@ from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_bytes
+from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -163,4 +163,7 @@ def _bind_introducer(binder: Binder, node: exp.Introducer, scope: Scope) -> Boun
     result = BoundExpr(
         "introducer", replace(t, literal_charset=charset), (e,), **e.copy_facts() if is_unchanged else {}
     )
-    return binder.add_row_form(result, (lambda _, one: one.values[0]) if is_unchanged else None)
+    if is_unchanged:
+        return binder.add_row_form(result, lambda _, one: one.values[0])
+    is_text = charset == "utf8mb4" and e.type.kind == "binary"
+    return binder.add_row_form(result, (lambda _, one: to_text(one.values[0])) if is_text else None)

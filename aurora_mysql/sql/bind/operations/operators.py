@@ -11,8 +11,10 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.conversions import (
     conform,
+    to_any_number,
     to_bits,
     to_condition,
     to_double,
@@ -107,7 +109,16 @@ def bind_arithmetic(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr
     return _bind_numbers(binder, node.key, _bind_sides(binder, node, scope), derive_type, _make_arithmetic)
 
 
+def _to_wide_operands(e: BoundExpr) -> list[Expr]:
+    return [to_any_number(to_unrounded(value)) for value in e.values]
+
+
 def _make_arithmetic(_: BindContext, e: BoundExpr) -> Expr:
+    if e.type.kind == "wide":
+        operands = _to_wide_operands(e)
+        if e.operation == "mul":
+            return wide_decimals.call_wide(e.type, "my_wide_product", operands, constant(types.MAX_SCALE))
+        return wide_decimals.calculate(e.type, _SUMS_AND_PRODUCTS[e.operation], *operands)
     opcode = make_opcode("arithmetic", _SUMS_AND_PRODUCTS[e.operation], get_signedness(e.type))
     return call(e.type, opcode, *to_operands(e.values, e.type), fallback=_OVERFLOWS.get(e.type.kind))
 
@@ -140,6 +151,8 @@ def _bind_division(binder: Binder, node: exp.Div, scope: Scope) -> BoundExpr:
 
 
 def _make_division(context: BindContext, e: BoundExpr) -> Expr:
+    if e.type.kind == "wide" and e.type.scale == types.MAX_SCALE:
+        return wide_decimals.call_wide(e.type, "my_wide_quotient", _to_wide_operands(e), constant(types.MAX_SCALE))
     return make_quotient(e.type, e.values, _handle_zero_divisor(context, e.type))
 
 
@@ -164,6 +177,8 @@ def bind_remainder(binder: Binder, a: BoundExpr, c: BoundExpr) -> BoundExpr:
 
 
 def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
+    if e.type.kind == "wide":
+        return wide_decimals.call_wide(e.type, "my_wide_remainder", _to_wide_operands(e))
     operands = to_operands(e.values, e.type)
     return call(e.type, {"arithmetic": "modulo"}, *operands, fallback=_handle_zero_divisor(context, e.type))
 
@@ -180,6 +195,8 @@ def _bind_negation(binder: Binder, node: exp.Neg, scope: Scope) -> BoundExpr:
 
 
 def _make_negation(_: BindContext, e: BoundExpr) -> Expr:
+    if e.values[0].type.kind == "wide":
+        return wide_decimals.calculate(e.type, "minus", *e.values)
     (value,) = to_operands(e.values, e.type)
     if e.type.kind == "decimal" and value.type.integral:
         value = conform(value, e.type)
@@ -194,6 +211,7 @@ def _bind_bit_operator(binder: Binder, node: exp.Expression, scope: Scope) -> Bo
 
 
 def _make_bit_operation(_: BindContext, e: BoundExpr) -> Expr:
+    require(e.type.kind != "binary")
     if e.operation == "bitwisenot":
         return call(e.type, {"arithmetic": "bit_xor"}, to_bits(e.values[0]), constant(2**64 - 1))
     return call(e.type, {"arithmetic": _BIT_OPERATORS[e.operation]}, *map(to_bits, e.values))

@@ -11,6 +11,7 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
+    to_any_number,
     to_bytes,
     to_datetime,
     to_double,
@@ -20,7 +21,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_unrounded,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, require, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -43,6 +44,7 @@ from aurora_mysql.sql.type_rules.literals import (
 )
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.json_scalars import find_equal_integer
 
 COMPARISONS: dict[type, str] = {
     exp.EQ: "=",
@@ -85,9 +87,7 @@ def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, 
     elif a.type.temporal or c.type.temporal:
         operands = _to_temporal(context, a, c, is_listed), _to_temporal(context, c, a, is_listed)
     elif "json" in kinds:
-        require(operator != "<=>")
-        order = call(types.INT, {"json": "compare"}, *map(to_json, operands), fallback=udf("my_json_compare"))
-        operands = order, constant(0)
+        return _compare_json(operator, *operands)
     elif a.type.numeric or c.type.numeric:
         operands = _to_numeric(context, operator, a, c), _to_numeric(context, operator, c, a)
         if not is_listed and operator != "<=>" and (tolerance := find_tolerance(a, c)) is not None:
@@ -97,6 +97,21 @@ def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, 
     else:
         collation = common_collation(a, c, operator, context.settings.collation_connection)
     return tree.Comparison(types.BOOL, operands, operator=operator, collation=collation)
+
+
+def _compare_json(operator: str, *operands: Expr) -> Expr:
+    if operator == "=" and any(
+        isinstance(one, tree.ColumnRef) and one.type.kind in ("int", "uint") for one in operands
+    ):
+        # In this form, an index of the column can be searched.
+        t, fallback = types.decimal(21, 1), python(find_equal_integer)
+        sides = (one if one.type.integral else call(t, {"json": "integer"}, one, fallback=fallback) for one in operands)
+        return tree.Comparison(types.BOOL, tuple(sides), operator="=")
+    order = call(types.INT, {"json": "compare"}, *map(to_json, operands), fallback=udf("my_json_compare"))
+    test = tree.Comparison(types.BOOL, (order, constant(0)), operator=operator)
+    if operator != "<=>":
+        return test
+    return share(operands, tree.Or(types.BOOL, (test, tree.And(types.BOOL, tuple(map(is_null, operands))))))
 
 
 def _convert_literal(convert: Callable[[Any], Any], warning_for: Callable[[Any], str]) -> PythonFunction:
@@ -110,10 +125,12 @@ def _convert_literal(convert: Callable[[Any], Any], warning_for: Callable[[Any],
 
 def _to_temporal(context: BindContext, e: BoundExpr, other: BoundExpr, is_listed: bool) -> Expr:
     value, is_time = get_row_form(e), other.type.kind == "time"
+    if e.type.numeric or other.type.numeric:
+        require(not (e if e.type.numeric else other).is_literal)  # a literal may be a date
+        return to_any_number(value)
     if e.type.temporal:
-        require(not other.type.temporal or is_time == (e.type.kind == "time"))
-        return value
-    require(e.type.kind == "string")
+        return to_datetime(value) if e.type.kind == "time" and other.type.temporal and not is_time else value
+    require(e.type.kind == "string" or (e.type.kind == "json" and not is_time))
     if not e.is_literal:
         return to_time(value) if is_time else to_datetime(value)
     rules = _make_temporal_rules(context, e, other.type, is_listed)

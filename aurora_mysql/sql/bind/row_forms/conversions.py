@@ -2,22 +2,33 @@
 
 from __future__ import annotations
 
+import datetime as dt
+import re
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
+from operator import methodcaller
 from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
+from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
+from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.json_scalars import dump_bytes, round_json_number
 from aurora_mysql.sql.udf.registry import find_udf
+from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time
 
 #: Rounding to a scale never overflows this precision.
 ANY_PRECISION = 99
+#: All other JSON values are true, also false and null.
+_JSON_ZERO = re.compile(r"\s*-?0(\.0+)?")
 
 
 def cast(t: SqlType, value: Expr, name: str, *options: Any, fallback: PythonFunction | None = None) -> Expr:
@@ -27,6 +38,25 @@ def cast(t: SqlType, value: Expr, name: str, *options: Any, fallback: PythonFunc
 def udf(name: str, *more: Any, warns: bool = False) -> PythonFunction:
     """Return the Python function to which DuckDB's form of the same operation leaves unusual values."""
     return python(find_udf(name), *more, warns=warns)
+
+
+def call_udf(t: SqlType, name: str, *operands: Expr | int | str, warns: bool = False) -> Expr:
+    """Return the call of the Python function that DuckDB's form of the same operation calls."""
+    values = tuple(one if isinstance(one, Expr) else constant(one) for one in operands)
+    return tree.PythonCall(t, values, function=udf(name, warns=warns))
+
+
+def compute(t: SqlType, function: Callable[..., Any], *operands: Expr) -> Expr:
+    """Return the call of a quick Python function that depends only on its arguments, and is NULL if one of them is."""
+    return tree.PythonCall(t, operands, function=python(function))
+
+
+def unwrap_json(value: Expr, *, is_whole: bool = False) -> Expr:
+    """Replace a JSON value with the string that is read as its number or date. Other values are unchanged."""
+    if value.type.kind != "json":
+        return value
+    fallback = python(round_json_number if is_whole else json_number_text)
+    return call(types.STRING, make_opcode("json", "scalar", is_whole), value, fallback=fallback)
 
 
 def get_members(t: SqlType) -> tuple[str, ...]:
@@ -47,7 +77,7 @@ def to_displayed(value: Expr) -> Expr:
 
 def to_number(value: Expr) -> Expr:
     """Convert to an integer, a decimal or a double."""
-    t = value.type
+    t = (value := unwrap_json(value)).type
     if t.kind in ("int", "uint", "decimal", "double"):
         return drop_branch_text(value)
     if t.kind in ("bool", "bit", "float", "null"):
@@ -60,8 +90,15 @@ def to_number(value: Expr) -> Expr:
         if t.declared is not None and t.declared.name == "set":
             return tree.PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
         return call(types.INT, {"convert": "member_number"}, value, *map(constant, members))
-    require(t.kind in ("string", "binary") and not isinstance(value, tree.DateString))
+    if isinstance(value, tree.DateString):
+        return call_udf(types.DOUBLE, "my_date_digits", value, warns=True)
+    require(t.kind in ("string", "binary"))
     return cast(types.DOUBLE, to_text(value), "double", fallback=_parse_number("my_num", t))
+
+
+def to_any_number(value: Expr) -> Expr:
+    """Convert as `to_number` does, for an operation that also takes a DECIMAL of more than 38 digits."""
+    return value if value.type.kind == "wide" else to_number(value)
 
 
 def _parse_number(name: str, t: SqlType) -> PythonFunction:
@@ -73,29 +110,35 @@ def to_double(value: Expr) -> Expr:
     return number if number.type.kind == "double" else cast(types.DOUBLE, number, "double")
 
 
-def _is_numeric_text(value: Expr) -> bool:
+def is_numeric_text(value: Expr) -> bool:
+    """Return True if the number of a value is parsed from its characters."""
+    if value.type.kind == "binary":
+        return not isinstance(value, tree.Constant)
     return value.type.kind == "string" and not get_members(value.type)
 
 
 def to_int(value: Expr) -> Expr:
     """Convert to the nearest BIGINT, or a string to its leading integer."""
-    if _is_numeric_text(value):
-        return cast(types.INT, value, "int", fallback=_parse_number("my_int", value.type))
-    require(value.type.kind != "binary" or isinstance(value, tree.Constant))
-    number = to_number(value)
+    if is_numeric_text(value := unwrap_json(value, is_whole=True)):
+        return cast(types.INT, to_text(value), "int", fallback=_parse_number("my_int", value.type))
+    number = to_any_number(value)
     return number if number.type.kind == "int" else cast(types.INT, number, "int")
 
 
 def to_bits(value: Expr) -> Expr:
-    """Convert an integer to its 64 bits."""
-    require(value.type.integral or value.type.kind == "null")
-    return value if value.type.kind in ("uint", "bit") else cast(types.UINT, value, "unsigned")
+    """Convert to the 64 bits of the nearest integer, or of a string's leading integer."""
+    if is_numeric_text(value := unwrap_json(value, is_whole=True)) and value.type.kind == "string":
+        return cast(types.UINT, value, "unsigned", fallback=udf("my_bits", warns=True))
+    number = value if value.type.integral else to_any_number(value)
+    return number if number.type.kind in ("uint", "bit") else cast(types.UINT, number, "unsigned")
 
 
 def to_condition(value: Expr) -> Expr:
     t = value.type
     if t.integral or t.kind == "null":
         return value
+    if t.kind == "json":
+        return compute(types.BOOL, lambda document: int(not _JSON_ZERO.fullmatch(document)), value)
     return cast(types.BOOL, value if t.temporal or t.kind == "wide" else to_number(value), "bool")
 
 
@@ -109,12 +152,22 @@ def to_text(value: Expr) -> Expr:
         return call(types.JSON_TEXT, {"json": "text"}, value, fallback=python(strip_tags))
     if t.kind == "binary":
         return cast(types.STRING, value, "text", 0, fallback=udf("my_btext"))
-    require(t.kind not in ("bit", "wide") and not (t.declared and t.declared.zerofill))
-    if t.kind in ("float", "double"):
-        require(not t.scale and (t.declared is None or t.declared.scale is None))
+    if t.kind == "bit":
+        return to_text(to_bytes(value) if t.has_bytes else to_number(value))
+    if t.declared is not None and t.declared.zerofill:
+        digits = to_text(relabel(value, replace(t, declared=replace(t.declared, zerofill=False))))
+        return compute(types.STRING, methodcaller("rjust", display_length(t.declared), "0"), digits)
+    if t.kind == "wide":
+        return compute(types.STRING, "{:f}".format, wide_decimals.rescale(value, t))
+    if t.kind in ("float", "double") and (scale := t.scale if t.declared is None else t.declared.scale):
+        return compute(types.STRING, partial(_format_fixed, scale), value)
     if t.kind == "float":
         return cast(types.STRING, value, "float_text")
     return cast(types.STRING, to_displayed(value), "text", t.scale if t.temporal else 0)
+
+
+def _format_fixed(scale: int, number: float) -> str:
+    return f"{number:.{scale}f}" if abs(number) < 1e15 else str(find_udf("my_fixed")(number, scale))
 
 
 def to_stored_text(value: Expr) -> Expr:
@@ -131,15 +184,56 @@ def to_bytes(value: Expr) -> Expr:
     return value if t.kind == "binary" else cast(types.BINARY, to_text(value), "bytes")
 
 
+def _make_parser(read: Callable[[str, dt.tzinfo], tuple[Any, bool]], value: Expr) -> PythonFunction | None:
+    """Return the fallback for a valid date or time in another format. Functions differ in what an invalid one gives."""
+
+    def parse(run: tree.Run, text: str) -> Any:
+        parsed, is_complete = read(text, run.ctx.settings.tzinfo)
+        if parsed is None or not is_complete:
+            raise tree.RestartInDuckDB
+        return parsed
+
+    return PythonFunction(parse) if value.type.kind == "string" and not isinstance(value, tree.DateString) else None
+
+
+def _read_date_number(number: int) -> Any:
+    if (parsed := find_udf("my_int_datetime")(float(number), 0)) is None:
+        raise tree.RestartInDuckDB
+    return parsed
+
+
+def _add_to_today(run: tree.Run, now: dt.datetime, time: dt.timedelta | None) -> dt.datetime | None:
+    today = now.replace(tzinfo=dt.UTC).astimezone(run.ctx.settings.tzinfo)
+    return None if time is None else dt.datetime.combine(today, dt.time()) + time
+
+
 def to_datetime(value: Expr) -> Expr:
-    """Convert to a valid datetime. A zero date or an unusual string makes DuckDB run the statement."""
-    require(value.type.kind in ("date", "datetime", "string", "null"))
-    return cast(types.datetime(value.type.scale if value.type.temporal else 6), value, "datetime")
+    """Convert to a valid datetime. A zero date or an invalid value makes DuckDB run the statement."""
+    if value.type.integral:
+        return compute(types.datetime(), _read_date_number, value)
+    if value.type.kind == "time":
+        operands = tree.CurrentTime(types.datetime()), value
+        return tree.PythonCall(types.datetime(value.type.scale), operands, function=PythonFunction(_add_to_today))
+    require(not value.type.numeric)
+    value = value if value.type.temporal else to_text(unwrap_json(value))
+    t = types.datetime(value.type.scale if value.type.temporal else 6)
+    return cast(t, value, "datetime", fallback=_make_parser(read_datetime, value))
 
 
 def to_time(value: Expr) -> Expr:
-    require(value.type.temporal or value.type.kind in ("string", "null"))
-    return value if value.type.kind == "time" else cast(types.time(6), value, "time")
+    if value.type.numeric:
+        return call_udf(types.time(6), "my_int_time", to_double(value), warns=True)
+    value = value if value.type.temporal else to_text(unwrap_json(value))
+    return (
+        value
+        if value.type.kind == "time"
+        else cast(types.time(6), value, "time", fallback=_make_parser(read_time, value))
+    )
+
+
+def _add_tag(tag: JsonTag, text: Expr) -> Expr:
+    quote = "" if tag is JsonTag.DECIMAL else '"'
+    return call(types.JSON, {"string": "concat"}, constant(tag.text + quote), text, constant(quote))
 
 
 def to_json(value: Expr) -> Expr:
@@ -152,16 +246,18 @@ def to_json(value: Expr) -> Expr:
             types.JSON,
             (value, tree.Case(types.JSON, (value, constant("true"), is_false, constant("false"), constant(None)))),
         )
-    if t.kind in ("int", "uint") and not t.is_year:
+    if t.is_geometry:
+        return call_udf(types.JSON, "my_spatial_varchar", "st_asgeojson", value)
+    if t.has_bytes:
+        return compute(types.JSON, partial(dump_bytes, "" if t.declared is None else t.declared.name), to_bytes(value))
+    if t.integral:
         return cast(types.JSON, value, "text", 0)
-    if t.kind == "decimal":
-        return call(
-            types.JSON,
-            {"string": "concat"},
-            constant(JsonTag.DECIMAL.text),
-            to_stored_text(relabel(value, t.without_declaration())),
-        )
-    require(t.kind == "string")
+    if t.kind in ("decimal", "wide"):
+        return _add_tag(JsonTag.DECIMAL, to_stored_text(relabel(value, t.without_declaration())))
+    if t.temporal:
+        return _add_tag(JsonTag[t.kind.upper()], cast(types.STRING, value, "text", 6))
+    if t.numeric:
+        return call(types.JSON, {"json": "normalize"}, to_double(value))
     return tree.Cast(types.JSON, (value,), opcode={"json": "quote"}, fallback=udf("my_json_quote"))
 
 
@@ -179,6 +275,8 @@ def convert(value: Expr, t: SqlType) -> Expr:
             return value
         case "decimal":
             return round_to_scale(to_number(to_unrounded(value)), t)
+        case "wide":
+            return wide_decimals.rescale(to_any_number(value), t)
         case "double":
             return to_double(value)
         case "float":
@@ -197,7 +295,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
 def convert_for_column(value: Expr, target: str) -> Expr:
     """Convert a value that `needs_conversion` for a column of the kind `target`."""
     if value.type.kind == "json" and target not in ("string", "binary"):
-        return tree.PythonCall(types.STRING, (value,), function=python(json_number_text))
+        return unwrap_json(value)
     if target in types.NUMERIC:
         return to_number(value)
     return to_bytes(value) if value.type.kind == "string" else to_stored_text(value)

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_time, udf
+from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_double, to_text, to_time, udf, unwrap_json
 from aurora_mysql.sql.bind.row_forms.nodes import call, make_opcode, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
 _MONTHS = {"YEAR": 12, "QUARTER": 3, "MONTH": 1}
@@ -33,17 +36,37 @@ def to_utc(value: Expr, settings: SessionSettings) -> Expr:
 
 
 def check_date(value: Expr) -> Expr:
-    """Return a date, or a string, which the row executor reads as one if it has the standard format."""
-    require(value.type.kind in ("date", "datetime", "string", "null"))
-    return value
+    """Return a date, or a literal, which the row executor reads as one if it has the standard format."""
+    is_literal = value.type.kind == "string" and isinstance(value, tree.Constant | tree.Parameter)
+    return value if is_literal or value.type.kind in ("date", "datetime", "null") else to_datetime(value)
+
+
+def _parse_datetime(context: BindContext, value: Expr) -> Expr:
+    """Read a string or a number as CAST does. An invalid one gives NULL and a warning."""
+    parse = udf("my_number_moment" if value.type.numeric else "my_moment", context.settings.date_rules.bits, warns=True)
+
+    def parse_real_date(run: tree.Run, given: str | float | None) -> Any:
+        if isinstance(result := parse.call(run, given), str):
+            raise tree.RestartInDuckDB  # a zero date
+        return result
+
+    t, function = types.datetime(6), tree.PythonFunction(parse_real_date)
+    if value.type.numeric:
+        return tree.PythonCall(t, (to_double(value),), function=function)
+    return call(t, {"convert": "datetime"}, to_text(unwrap_json(value)), fallback=function)
 
 
 def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
     """Bind CAST to a date or a time, or a function that does the same."""
+    if t.kind != "time" and (value.type.textual or value.type.numeric) and not isinstance(value, tree.DateString):
+        value = _parse_datetime(context, value)
     if t.kind == "date":
-        return cast(t, check_date(value), "date")
+        return cast(t, value if value.type.kind in ("date", "datetime") else to_datetime(value), "date")
     rounding = "truncate" if context.settings.date_rules.truncates_fractions else "nearest"
-    return cast(t, to_time(value) if t.kind == "time" else to_datetime(value), "fraction", t.scale, rounding)
+    if t.kind == "datetime":
+        return cast(t, to_datetime(value), "fraction", t.scale, rounding)
+    fallback = udf("my_round_time" if rounding == "nearest" else "my_truncate_time", t.scale)
+    return cast(t, to_time(value), "fraction", t.scale, rounding, fallback=fallback)
 
 
 def make_shift_opcode(unit: str, sign: int) -> tree.Opcode:

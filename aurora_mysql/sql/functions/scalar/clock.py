@@ -18,6 +18,8 @@ from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
+#: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.
+UNIX_TIME_END = 32_536_771_200
 #: For each function of the current time, whether it is in UTC instead of the session's time zone.
 READS_UTC: dict[str, bool] = {}
 

@@ -7,11 +7,9 @@ from collections.abc import Sequence
 from decimal import ROUND_HALF_UP, Decimal, localcontext
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import DOUBLE, INT, STRING, WARNINGS, Parameter
 from aurora_mysql.sql.functions.registry import builtin, declare, string_like, unbounded_length
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.udf.diagnostics import conversion_warning
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, find_locale, get_locale
 from aurora_mysql.sql.udf.registry import udf
@@ -30,7 +28,7 @@ NUMERAL = Parameter("VARCHAR")
     args=(NUMERAL, INT, INT),
     returns=types.STRING,
     max_length=65,
-    body_applies=lambda args: args[0].type.kind not in ("binary", "bit"),
+    body_applies=lambda args: not (args[0].type.kind == "bit" or args[0].is_hex_number),
 )
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     """Convert between bases, in 64 bits. A negative `to_base` makes the result signed."""
@@ -61,14 +59,7 @@ declare("bin", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_con
 declare("oct", args=(NUMERAL,), returns=types.STRING, max_length=65, sql="my_conv({0}, 10, 8)")
 
 
-def _is_plain_format(args: Sequence[BoundExpr]) -> bool:
-    """Return True if the first argument's text is already its number, and there is no locale to check."""
-    t, scale = args[0].type, args[0].branch_scale
-    is_exact = t.kind == "bool" or (derive_number_type(args[0]) == t and t.kind != "double")
-    return is_exact and len(args) == 2 and not (scale and scale.is_shown)
-
-
-@builtin("format", args=(STRING, INT, STRING), returns=types.STRING, body_applies=_is_plain_format)
+@builtin("format", args=(STRING, INT, STRING), returns=types.STRING)
 def format_(numeral: str, decimals: int, locale: str = "en_US") -> str:
     with localcontext() as exact:
         exact.prec = 400

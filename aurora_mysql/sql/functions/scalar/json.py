@@ -12,7 +12,8 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_format import JsonError, dump_json, parse_json
 from aurora_mysql.catalog.values.json_tags import TaggedString, strip_tags
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bound_tree.expressions import BoundCast
 from aurora_mysql.sql.functions.parameters import DOCUMENT, JSON_VALUE, STRING
 from aurora_mysql.sql.functions.registry import builtin, declare, special
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
@@ -89,9 +90,23 @@ def json_unquote(value: str) -> str:
         raise mysql_error(3141, 1, "json_unquote", error.msg, error.pos, "") from None
 
 
+_BIGINT_DIGITS = 18
+
 declare("json_value", arity=2, returns=JSON_STRING, pins=slice(1, 2))
 # MySQL reports 512 characters, but here a longer value is not cut.
 special(WITH_CLAUSES, max_length=lambda lengths, _: max(512, 6 * sum(lengths)))
+
+
+def count_whole_digits(returning: BoundCast) -> int:
+    """Return how many digits before the point always fit a numeric type of JSON_VALUE."""
+    return returning.type.precision - returning.type.scale if returning.target == "decimal" else _BIGINT_DIGITS
+
+
+def make_range_error(returning: BoundCast | None) -> MySQLError:
+    name = "string" if returning is None else returning.target
+    return mysql_error(
+        1690, {"int": "SIGNED", "uint": "UNSIGNED", "binary": "STRING"}.get(name, name.upper()), "json_value"
+    )
 
 
 @udf("my_json_only_match", ["VARCHAR", "VARCHAR"], "VARCHAR")

@@ -87,7 +87,7 @@ def sign(x: float) -> int:
 _declare_math = partial(declare, args=(DOUBLE,), returns=types.DOUBLE)
 for _name in ("ln", "log2", "log10"):
     _declare_math(_name, opcode={"math": _name})
-_declare_math("log", arity=(1, 2), opcode={"math": "ln"}, body_applies=lambda args: len(args) == 1)
+_declare_math("log", arity=(1, 2))
 _declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode={"math": "atan"})
 
 

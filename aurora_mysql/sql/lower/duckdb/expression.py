@@ -20,6 +20,7 @@ from aurora_mysql.sql.type_rules.literals import number_warning, string_double
 from aurora_mysql.sql.type_rules.numbers import derive_displayed_type, derive_number_type
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.json_scalars import get_type_code
 
 _Converted = TypeVar("_Converted", str, "TypedSql")
 
@@ -441,10 +442,6 @@ def as_time(e: TypedSql) -> str:
     return f"my_time({temporal_string(e)}, {WARN})"
 
 
-#: MySQL's type codes for binary values in JSON ("base64:type<code>:"). Other types use VARCHAR's code.
-_TYPE_CODES = {"bit": 16, "tinyblob": 249, "mediumblob": 250, "longblob": 251, "blob": 252, "binary": 254}
-
-
 def as_json(e: TypedSql) -> str:
     return _format_json(e) if e.branch_text is None else duckdb_forms.json_tagged(JsonTag.DECIMAL, e.branch_text.stored)
 
@@ -463,7 +460,7 @@ def _format_json(e: TypedSql) -> str:
         case "binary" if e.type.is_geometry:
             return f"my_spatial_varchar('st_asgeojson', {e.sql})"
         case "binary" | "bit":
-            code = _TYPE_CODES.get("" if e.type.declared is None else e.type.declared.name, 15)
+            code = get_type_code("" if e.type.declared is None else e.type.declared.name)
             lines = f"rtrim(regexp_replace(base64({bit_bytes(e).sql}), '(.{{76}})', '\\1' || chr(10), 'g'), chr(10))"
             quoted = evaluate_once(f"'base64:type{code}:' || {lines}", duckdb_forms.json_quote)
             return duckdb_forms.json_tagged(JsonTag.BIT if e.type.kind == "bit" else JsonTag.BLOB, quoted)

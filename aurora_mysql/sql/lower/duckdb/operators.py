@@ -38,7 +38,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     writes_operand_once,
     zero_literal,
 )
-from aurora_mysql.sql.lower.duckdb.facts import WARN, label_warnings
+from aurora_mysql.sql.lower.duckdb.facts import WARN, label_warnings, may_warn
 from aurora_mysql.sql.lower.duckdb.parameters import ConvertedParam
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
@@ -304,10 +304,21 @@ def compare(builder: Builder, op: str, a: TypedSql, c: TypedSql, *, is_listed: b
         if a.key_sql and c.key_sql and _get_key_collation(a) == _get_key_collation(c) and op == "=":
             return f"({a.key_sql} = {c.key_sql})"
     left, right = comparison_operands(builder, a, c, op, is_listed=is_listed)
+    if op == "=" and "json" in (a.type.kind, c.type.kind) and _can_join_by_keys(a, c):
+        # Equal values have equal keys, which a hash join can match.
+        return f"(my_json_order({as_json(a)}) = my_json_order({as_json(c)}) AND {left} = {right})"
     if op == "<=>" and "json" in (a.type.kind, c.type.kind):
         # `left` is the result of the comparison, which is NULL if either operand is.
         return f"COALESCE({left} = {right}, {a.sql} IS NULL AND {c.sql} IS NULL)"
     return f"({left} {symbol} {right})"
+
+
+def _can_join_by_keys(a: TypedSql, c: TypedSql) -> bool:
+    """Return True if the operands of a JSON comparison come from different tables, and may be evaluated twice."""
+    return a.facts.tables.isdisjoint(c.facts.tables) and all(
+        e.facts.tables and not (e.type.temporal or e.facts.is_random or e.facts.has_row_call or may_warn(e.sql))
+        for e in (a, c)
+    )
 
 
 def compare_rows(builder: Builder, op: str, pairs: list[tuple[TypedSql, TypedSql]]) -> str:

@@ -10,6 +10,7 @@ from decimal import Decimal
 
 import pytest
 
+from aurora_mysql.catalog.values.json_format import JsonError, normalise_json
 from tests.support.local_server import query
 from tests.support.native_twins import Literal, Twins, run_twins
 
@@ -127,6 +128,24 @@ def test_python_handles_an_unusual_unit(twins: Twins, template: str, usual: str,
 def test_strings_that_are_not_utf8_run_in_the_core(twins: Twins, template: str) -> None:
     assert [twins.compare(template.format(f"_binary'\udcfe\\0\\'{n}'")) for n in range(3)][-1]
     twins.compare("SELECT * FROM t")
+
+
+def test_documents_are_stored_as_python_normalizes_them(twins: Twins) -> None:
+    twins.set_up("CREATE TABLE documents (id INT PRIMARY KEY, j JSON)")
+    rng, valid = (
+        random.Random(1),
+        r'{"b": [0, -1.10, 1e-7, 18446744073709551615, true], "\u0061\/": {"é": "\ud83d\ude00"}}',
+    )
+    for _ in range(200):
+        at = rng.randrange(len(valid))
+        text = valid[:at] + rng.choice(["", *' \t\x01\x7f"\\,:[]{}-+.0e9']) + valid[at + rng.randrange(2) :]
+        is_stored = twins.native.run("REPLACE documents VALUES (1, ?)", [text])[0][0] == 0
+        try:
+            expected = normalise_json(text).encode()
+        except JsonError:
+            assert not is_stored, text
+        else:
+            assert is_stored and twins.native.run("SELECT j FROM documents WHERE id = 1")[-2][1:] == expected, text
 
 
 def test_records_have_the_prepared_text(twins: Twins) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.context.statement_values import Now
-from aurora_mysql.sql.functions.scalar.clock import READS_UTC
+from aurora_mysql.sql.functions.scalar.clock import READS_UTC, UNIX_TIME_END
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
@@ -18,9 +18,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.functions.temporal_conversion import lower_date_format
 from aurora_mysql.sql.type_rules import types
-
-#: Unix timestamps end with 3001-01-18 23:59:59.999999 UTC.
-_UNIX_TIME_END = 32_536_771_200
 
 
 def _now_sql(call: SqlCall, *, utc: bool) -> str:
@@ -44,7 +41,7 @@ def _lower_unix_timestamp(call: SqlCall) -> str:
         source = f"CAST({source} AS TIMESTAMP)"
     if zone != "UTC":
         source = f"my_convert_tz({source}, {text_literal(zone)}, 'UTC')"
-    last = _UNIX_TIME_END * 1_000_000 - 1
+    last = UNIX_TIME_END * 1_000_000 - 1
     micros = evaluate_once(
         f"epoch_us({source})", lambda us: f"CASE WHEN {us} BETWEEN 0 AND {last} THEN {us} ELSE {us} * 0 END"
     )
@@ -74,7 +71,7 @@ def _lower_from_unixtime(call: SqlCall) -> str:
     sql = f"make_timestamp(CAST(round({as_double(n)} * 1000000) AS BIGINT))"
     if zone != "UTC":
         sql = f"my_convert_tz({sql}, 'UTC', {text_literal(zone)})"
-    sql = f"CASE WHEN {as_double(n)} >= 0 AND {as_double(n)} < {_UNIX_TIME_END} THEN {sql} END"
+    sql = f"CASE WHEN {as_double(n)} >= 0 AND {as_double(n)} < {UNIX_TIME_END} THEN {sql} END"
     if len(call.args) > 1:
         return lower_date_format(call.builder.settings, TypedSql(sql, types.datetime(6)), call.args[1])
     return sql

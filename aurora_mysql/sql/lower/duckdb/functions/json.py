@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.functions.scalar.json import JSON_STRING
+from aurora_mysql.sql.bound_tree.expressions import BoundCast
+from aurora_mysql.sql.functions.scalar.json import JSON_STRING, count_whole_digits, make_range_error
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.casts import cast
 from aurora_mysql.sql.lower.duckdb.comparison_keys import strip_inherited_collation
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import error_expression
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, as_string, evaluate_once
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_blob, as_document, as_string, evaluate_once
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.size_guard import guard_packet_size
@@ -45,6 +48,20 @@ def _only_match_sql(document: TypedSql, path: TypedSql) -> str:
     return f"my_json_only_match({as_document(document)}, {as_string(path)})"
 
 
+def _returned_sql(returning: BoundCast, member: str) -> str:
+    """Return what `my_json_returned` does, without calling it for plain numbers and dates."""
+    target, digits = returning.target, count_whole_digits(returning)
+    sql, whole = f"my_json_returned({member}, '{target}', {digits})", f"[0-9]{{1,{digits}}}"
+    if target in ("date", "datetime"):
+        text, pattern = f"trim({member}, '\"')", r'"[1-9]\d{3}-\d\d-\d\d( ([01]\d|2[0-3]):[0-5]\d:[0-5]\d)?"'
+        is_valid = f"regexp_full_match({member}, '{pattern}') AND TRY_CAST({text} AS TIMESTAMP) IS NOT NULL"
+        return f"CASE WHEN {is_valid} THEN {text} ELSE {sql} END"
+    if target in ("time", "year") or not digits:
+        return sql
+    pattern = {"uint": whole, "int": f"-?{whole}"}.get(target, rf"-?{whole}(\.[0-9]+)?")
+    return f"CASE WHEN regexp_full_match({member}, '{pattern}') THEN {member} ELSE {sql} END"
+
+
 @lowers_call(WITH_CLAUSES)
 def _lower_json_value_with_clauses(call: SqlCall) -> str:
     (document, path, *_), (returning, on_empty, on_error), t = call.args, call.node.keywords, call.node.type
@@ -57,14 +74,21 @@ def _lower_json_value_with_clauses(call: SqlCall) -> str:
 
     member = _only_match_sql(document, path)
     string = strip_inherited_collation(TypedSql(_unquote_sql(member), JSON_STRING), [document, path])
-    result = convert(string).replace(WARN, "0")  # A failed conversion triggers ON ERROR instead of a warning.
     if t.kind == "json":
-        result, is_invalid = member, "FALSE"
+        result, is_invalid = f"NULLIF({member}, 'null')", "FALSE"
+    elif t.kind == "binary":
+        result = as_blob(string)
+        is_invalid = "FALSE" if returning.length is None else f"octet_length({result}) > {returning.length}"
     elif t.textual:
+        result = convert(string)
         is_invalid = f"length({as_string(TypedSql(result, t))}) < length({string.sql})"
     else:
-        is_invalid = f"{string.sql} IS NOT NULL AND TRY_CAST({string.sql} AS {types.duckdb_type(t)}) IS NULL"
-    out_of_range = mysql_error(1690, types.result_type(t).name.upper(), "json_value")
+        text = TypedSql(evaluate_once(member, partial(_returned_sql, returning)), types.STRING)
+        result = f"CAST({text.sql} AS {types.duckdb_type(t)})" if t.integral else convert(text)
+        is_invalid = f"{text.sql} IS NULL AND {member} <> 'null'"
+    # A failed conversion triggers ON ERROR instead of a warning.
+    result, is_invalid = result.replace(WARN, "0"), is_invalid.replace(WARN, "0")
+    out_of_range = make_range_error(returning)
     several = ""
     if _may_match_several(path):
         has_several = f"{member} IS NULL AND {_extract_sql(document, path)} IS NOT NULL"

@@ -1,0 +1,87 @@
+"""Converts between JSON values and the values of other SQL types."""
+
+from __future__ import annotations
+
+import base64
+import datetime as dt
+import math
+import re
+from decimal import ROUND_HALF_UP, Decimal
+from typing import Any
+
+from aurora_mysql.catalog.values.json_format import dump_json, json_number_text
+from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
+from aurora_mysql.sql.udf.json import loads
+from aurora_mysql.sql.udf.registry import udf
+from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time, time_text
+
+#: MySQL's type codes for binary values in JSON ("base64:type<code>:"). Other types use VARCHAR's code.
+_TYPE_CODES = {"bit": 16, "tinyblob": 249, "mediumblob": 250, "longblob": 251, "blob": 252, "binary": 254}
+_VARCHAR_CODE = 15
+_INTEGER = re.compile(r"[ \t]*+[-+]?[0-9]{1,100}")
+_NUMBER = re.compile(r"[ \t]*+[-+]?(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][-+]?[0-9]{1,4})?")
+_RANGES = {"int": range(-(2**63), 2**63), "uint": range(2**64), "year": range(1901, 2156)}
+_MAX_FLOAT = 3.4028234e38
+#: The types of the tagged strings that JSON_VALUE returns as each temporal type.
+_TEMPORAL_TAGS = {
+    "date": (JsonTag.DATE, JsonTag.DATETIME),
+    "datetime": (JsonTag.DATE, JsonTag.DATETIME),
+    "time": (JsonTag.TIME,),
+}
+
+
+def get_type_code(type_name: str) -> int:
+    return _TYPE_CODES.get(type_name, _VARCHAR_CODE)
+
+
+def dump_bytes(type_name: str, data: bytes) -> str:
+    """Return the JSON value of a binary string or a BIT."""
+    text = f"base64:type{get_type_code(type_name)}:{base64.encodebytes(data).decode().rstrip()}"
+    return (JsonTag.BIT if type_name == "bit" else JsonTag.BLOB).text + dump_json(text)
+
+
+def _round(number: int | float | Decimal) -> int:
+    return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
+
+
+def round_json_number(document: str) -> str:
+    """Return the string that is read as a value's integer. A number is rounded, but a string keeps its characters."""
+    value = loads(document)
+    return str(_round(value)) if isinstance(value, float | Decimal) else json_number_text(document)
+
+
+def find_equal_integer(document: str) -> int | Decimal:
+    """Return the 64-bit integer that equals a JSON value, or else a number that equals no integer."""
+    value = loads(document)
+    is_integer = type(value) in (int, float, Decimal) and value == int(value) and -(2**63) <= value < 2**64
+    return int(value) if is_integer else Decimal("0.5")
+
+
+@udf("my_json_returned", ["VARCHAR", "VARCHAR", "BIGINT"], "VARCHAR")
+def convert_returned(document: str, target: str, whole_digits: int) -> str | None:
+    """Return the text that JSON_VALUE casts to a numeric or temporal `target`, or None if ON ERROR applies."""
+    value = loads(document)
+    if target in _TEMPORAL_TAGS:
+        return _convert_temporal(value, target)
+    if type(value) is str:
+        text = value.rstrip(" ") if target == "decimal" else value if target in _RANGES else value or "0"
+        value = Decimal(text) if (_INTEGER if target in _RANGES else _NUMBER).fullmatch(text) else None
+    if not isinstance(value, int | float | Decimal):
+        return None
+    if target in _RANGES:
+        return str(number) if (number := _round(value)) == 0 or number in _RANGES[target] else None
+    if target == "decimal":
+        exact = Decimal(repr(value) if isinstance(value, float) else value)
+        return f"{exact:f}" if exact.copy_abs() < 10**whole_digits else None
+    return repr(float(value)) if abs(float(value)) < (_MAX_FLOAT if target == "float" else math.inf) else None
+
+
+def _convert_temporal(value: Any, target: str) -> str | None:
+    if not isinstance(value, str) or (isinstance(value, TaggedString) and value.tag not in _TEMPORAL_TAGS[target]):
+        return None
+    if target == "time":
+        time, is_complete = read_time(value, dt.UTC) if ":" in value else (None, False)
+        return time_text(time, 6) if time is not None and is_complete else None
+    # Unlike MySQL, earlier releases have accepted the Z of ISO 8601, and a DATETIME without a time.
+    parsed, is_complete = read_datetime(text := value.removesuffix("Z"), dt.UTC)
+    return text if parsed is not None and is_complete else None
