@@ -146,6 +146,6 @@ class NativeLookup:
         ctx = self._handler.ctx
         folded = command.fold(native.cache) if ctx.settings.backslash_escapes or b"\\" not in command.sql else None
         if folded is not None and not folded.is_compiled:
-            self._folded_reason = native.folded.find_obstacle(folded)
+            self._folded_reason = native.folded.find_obstacle(command, folded)
             self._compile = None if self._folded_reason else partial(native.folded.compile, ctx, command, folded)
         return folded is not None and folded.is_compiled

@@ -27,7 +27,7 @@ from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts,
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.samples import Repetition, Sample
-from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES, same_values
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_NATIVE_BYTES, same_values
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement, has_invalid_bytes
 from aurora_mysql.sql.routines.compiled import Link
@@ -66,12 +66,13 @@ class FoldedStatements:
         self._links.clear()
         self._states.clear()
 
-    def find_obstacle(self, folded: Folded) -> PythonReason | None:
+    def find_obstacle(self, command: ClientCommand, folded: Folded) -> PythonReason | None:
         """Count an execution that no variant serves. Return why it should not be compiled now, if there is a reason."""
         if (state := self._states.get(folded.key)) is None:
             self._planning.memory.add(ENTRY_BYTES + len(folded.key))
             self._states[folded.key] = 0
-            return PythonReason.WARM_UP
+            # Many short statements never recur. Compared with a long one, its sample is cheap to plan.
+            return PythonReason.WARM_UP if len(command.sql) <= LONGEST_CHARS else None
         return state if isinstance(state, PythonReason) else PythonReason.LITERAL if state >= _MAX_VARIANTS else None
 
     async def compile(self, ctx: SessionContext, command: ClientCommand, folded: Folded) -> PythonReason:

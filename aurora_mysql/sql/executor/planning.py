@@ -147,7 +147,8 @@ class Planning:
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
         """Return the plan for one execution of an INSERT of several rows, which runs the plan of their sample."""
         sample: Statement | None = statement
-        if statement.rows is None and not ctx.programs:
+        # A stored program compiles the plan of a short statement.
+        if statement.rows is None and (not ctx.programs or len(statement.tokens) > TOKEN_THRESHOLD):
             read = partial(try_read_token_rows, statement)
             sample = await self._threads.run(ctx, statement.length, read) if self._is_expensive(statement) else read()
         if sample is None or sample.rows is None:

@@ -24,6 +24,8 @@ from aurora_mysql.sql.parse.tokens.statement import Statement, encode_in_slices,
 _HEAD = re.compile(r"\s*(?:INSERT|REPLACE)\s(?:`[^`]*`|[^`'\"\\#?;/-])*?\bVALUES\s*(?=\()", re.IGNORECASE)
 #: Matches after the last row: at the statement's end, or at ON DUPLICATE KEY UPDATE.
 _TAIL = re.compile(rb"[\s;]*\Z|\s*(?:AS\s[^;]*?)?ON\s+DUPLICATE\s+KEY\s+UPDATE\s", re.IGNORECASE)
+#: The other kinds are placeholders, and variables of stored programs.
+_CONSTANT_KINDS = frozenset("siIdDf")
 #: Spells the operators so that PIPES_AS_CONCAT reads them back.
 _OPERATORS = {CONCATENATION: "||", "||": "OR"}
 
@@ -36,12 +38,12 @@ def try_read_rows(sql: str, mode: SqlMode) -> Statement | None:
     body = encode_in_slices(sql, "surrogatepass", head.end())
     if (found := TextRows.read_values(body)) is None:
         return None
-    rows, sample, row_count, end = found
+    rows, sample, counts, end = found
     if len(sample) + len(body) - end > SLICE_CHARS or not _TAIL.match(body, end):
         return None
     try:
         statement, *others = split_in_mode(head[0] + (sample + body[end:]).decode(errors="surrogatepass"), mode)
-        return None if others else _try_attach(replace(statement, text=sql), rows, sample.decode(), row_count)
+        return None if others else _try_attach(replace(statement, text=sql), rows, sample.decode(), counts)
     except MySQLError:
         return None  # the tokenizer reports the error with its position in the whole text
 
@@ -61,32 +63,30 @@ def try_read_token_rows(statement: Statement) -> Statement | None:
         return None
     texts = [_OPERATORS.get(token, token) if len(token) == 2 else token for token in statement.tokens]
     for at, (kind, value) in statement.literals.items():
-        if kind != "p":
-            texts[at] = to_literal(value)[2]  # the same in any sql_mode
+        if kind not in _CONSTANT_KINDS:
+            return None
+        texts[at] = to_literal(value)[2]  # the same in any sql_mode
     body = encode_in_slices(" ".join(texts[start:]), "surrogatepass")
     if (found := TextRows.read_values(body)) is None:
         return None
-    rows, sample, row_count, end = found
+    rows, sample, counts, end = found
     while end < len(body):
         end += 1 + len(encode_in_slices(texts.pop(), "surrogatepass"))
     (part,) = split_in_mode(f"VALUES {sample.decode()}", SqlMode.PIPES_AS_CONCAT)
     rewriter = TokenRewriter(statement.tokens, statement.literals)
     rewriter.replace(start - 1, len(texts), [part.literals.get(at, token) for at, token in enumerate(part.tokens)])
     tokens, literals = rewriter.finish()
-    return _try_attach(replace(statement, tokens=tokens, literals=literals), rows, sample.decode(), row_count)
+    return _try_attach(replace(statement, tokens=tokens, literals=literals), rows, sample.decode(), counts)
 
 
-def _try_attach(statement: Statement, rows: TextRows, sample: str, row_count: int) -> Statement | None:
+def _try_attach(statement: Statement, rows: TextRows, sample: str, counts: tuple[int, int]) -> Statement | None:
     """Give a statement the `rows` of its sample, if the tokenizer has found the same literals in that as the core."""
     found, first = cut_any_length(sample), find_first_row(statement)
-    if found is None or first is None or statement.param_count or not rows.width:
+    if found is None or len(found.literals) != counts[1] or first is None or statement.param_count or not rows.width:
         return None
-    statement.rows, statement.sample = rows, Sample(row_count, len(found.literals))
+    statement.rows, statement.sample = rows, Sample(*counts)
     end, depth = first.stop, 0
     while end < len(statement.tokens) and (depth or statement.tokens[end] in (",", "(")):
         end, depth = end + 1, depth + (statement.tokens[end] == "(") - (statement.tokens[end] == ")")
-    return (
-        statement
-        if same_values(parameterize(replace(statement, tokens=statement.tokens[:end])).params, found.literals)
-        else None
-    )
+    params = parameterize(replace(statement, tokens=statement.tokens[:end])).params
+    return statement if same_values(params, found.literals) else None

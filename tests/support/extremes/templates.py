@@ -167,6 +167,7 @@ TYPED_CALLS = [
     *(f"{name}(c_micro)" for name in ("TO_DAYS", "LAST_DAY", "HOUR", "MINUTE", "SECOND", "MICROSECOND")),
     *(f"{name}(c_double)" for name in ("SQRT", "EXP", "LN", "LOG2", "LOG10", "SIN", "COS", "TAN", "ASIN", "ACOS")),
     *(f"{name}(c_double)" for name in ("ATAN", "DEGREES", "RADIANS")),
+    "CAST(c_varchar AS JSON)", "c_json + 0", "c_json = c_bigint", "JSON_VALUE(c_json, c_path RETURNING SIGNED)",
     "POW(c_double, c_float)", "ROUND(c_whole, c_bigint)",
 ]  # fmt: skip
 

@@ -49,6 +49,7 @@ STATEMENTS = [
     "UPDATE t SET b = $b, j = $j WHERE b = $b",
     "INSERT INTO t (k, s, d, at) VALUES <<,|($n, $0, $f, CURDATE())|(DEFAULT, UPPER($s), $d, $t)|(TRUE, $s, 1, NULL)>>",
     "INSERT INTO t (id, b, j) VALUES <<,|($i, $b, $j)|($i, x'41', $0)>> ON DUPLICATE KEY UPDATE k=k+$k, j = VALUES(j)",
+    "INSERT INTO t (k, b) VALUES <<,|($i, x'')|(0x01 + 1, $b)>>",
     "REPLACE t (id, k) VALUES <<,|($n, $i * $k)>>",
     "INSERT INTO t (k, b) VALUES ($n, $b)",
     "INSERT INTO t SET k = $n, b = $b",

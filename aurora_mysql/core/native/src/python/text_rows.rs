@@ -12,16 +12,20 @@ use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{self, CellKind, Field, values_list};
 use crate::value::Value;
 
+type ReadValues = (TextRows, Vec<u8>, (usize, usize), usize);
+
 #[pyclass(frozen)]
 pub struct TextRows(text_rows::TextRows);
 
 #[pymethods]
 impl TextRows {
     #[staticmethod]
-    fn read_values(py: Python, text: &[u8]) -> PyResult<Option<(Self, Vec<u8>, usize, usize)>> {
+    fn read_values(py: Python, text: &[u8]) -> PyResult<Option<ReadValues>> {
         let options = values_list::Options { max_rows: usize::MAX, has_surrogates: true };
         let found = run_contained(py, text.len(), || values_list::read(text, &[], options))?;
-        Ok(found.map(|list| (Self(list.rows), list.sample, list.sample_rows, text.len() - list.rest.len())))
+        Ok(found.map(|list| {
+            (Self(list.rows), list.sample, (list.sample_rows, list.sample_width), text.len() - list.rest.len())
+        }))
     }
 
     #[staticmethod]

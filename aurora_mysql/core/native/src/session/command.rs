@@ -222,7 +222,12 @@ impl Command {
         let (mut progress, count) = (Progress::new(None), row_count * plan.rules.new_rows.len());
         progress.ids.expected_rows = count as u64;
         let mut writer = Writer::new(context, None, plan, to_input(first), arena, &mut progress);
-        rows.map(to_input).try_for_each(|input| complete(writer.insert_values(input)))?;
+        complete(async {
+            for row in rows {
+                writer.insert_values(to_input(row)).await?;
+            }
+            Ok(())
+        })?;
         drop(writer);
         Ok(progress.describe_insert(context.flags.counts_found_rows, count > 1, self.description.warnings, 0))
     }

@@ -141,6 +141,7 @@ impl<'a> Reader<'a> {
 
     fn read_expression(&mut self, mut text: &'a [u8]) -> Option<&'a [u8]> {
         let mut depth = 0_usize;
+        self.shape.key.push(b'('); // As in the sample, a hexadecimal literal may start the value.
         loop {
             match text {
                 [b',' | b')', ..] if depth == 0 => return Some(text),
@@ -213,6 +214,7 @@ impl<'a> Reader<'a> {
             [b't' | b'T', ..] => Some((append_value(&mut self.rows.data, Value::Int(1))?, strip_word(text, b"true")?)),
             [b'f' | b'F', ..] => Some((append_value(&mut self.rows.data, Value::Int(0))?, strip_word(text, b"false")?)),
             [b'0', b'x', rest @ ..] => Some((CellKind::Hex, self.read_hex(rest)?)),
+            [b'x' | b'X', b'\'', b'\'', rest @ ..] => Some((CellKind::Hex, rest)),
             [b'x' | b'X', b'\'', rest @ ..] => {
                 let after = self.read_hex(rest).filter(|after| (rest.len() - after.len()).is_multiple_of(2))?;
                 Some((CellKind::Hex, after.strip_prefix(b"'")?))
