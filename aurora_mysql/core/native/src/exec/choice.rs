@@ -40,6 +40,13 @@ struct Candidate {
     stops_early: bool,
 }
 
+impl Candidate {
+    /// Returns whether a probe has counted all that the candidate reads, so that it needs no review and no dry run.
+    fn has_known_size(&self) -> bool {
+        !self.stops_early && matches!(&self.loops[..], [only] if matches!(only.reads[..], [Read::Probe(_), ..]))
+    }
+}
+
 #[derive(Deserialize)]
 struct Loop {
     table: Option<TableId>,
@@ -130,10 +137,8 @@ impl<'a> Execution<'a, '_> {
             let wanted = self.read_count(choice.wanted).filter(|&count| count < MAX_PROBE_ENTRIES as f64);
             self.extend_probes(choice, &mut trial.counts, FIRST_PROBE_ENTRIES + 2 * wanted.unwrap_or(0.0) as usize)?;
             (trial.running, reads) = self.find_cheapest(choice, &mut trial, None)?;
-            let Candidate { loops, stops_early, .. } = &choice.candidates[trial.running];
-            let is_probed = matches!(&loops[..], [only] if matches!(only.reads[..], [Read::Probe(_), ..]));
-            if is_probed && !stops_early {
-                reads = f64::INFINITY; // The size of the search is known, so it needs no review.
+            if choice.candidates[trial.running].has_known_size() {
+                reads = f64::INFINITY;
             } else if self.state.program.code.is_locking && !self.state.choices.is_dry_run() {
                 trial.earlier_work = Some(self.state.work);
             }
@@ -187,6 +192,10 @@ impl<'a> Execution<'a, '_> {
         self.state.choices.trials.truncate(depth);
         self.reset(running);
         trial.abandoned.push((std::mem::replace(&mut trial.running, best), 2.0 * (spent + remaining)));
+        if let Some(work) = trial.earlier_work.take_if(|_| choice.candidates[best].has_known_size()) {
+            self.state.work = work;
+            return Ok(Some(self.start(choice, trial, f64::INFINITY)));
+        }
         Ok(Some(self.start(choice, trial, reads)))
     }
 

@@ -29,6 +29,11 @@ impl RangeSet {
 
     /// Adds a range, and returns false if the set had all of it.
     fn insert(&mut self, Range { mut start, mut end }: KeyRange) -> bool {
+        // An ascending scan extends its range with each row.
+        if let Some(mut last) = self.0.last_entry().filter(|last| *last.get() == start && start < end) {
+            last.insert(end);
+            return true;
+        }
         if start >= end || self.find_last_from(&start).is_some_and(|(_, other_end)| *other_end >= end) {
             return false;
         }
@@ -92,10 +97,12 @@ impl LockManager {
             held.gap_tables.push(table);
             Vec::new()
         });
-        let name = index.compute_name();
-        let position = all.iter().position(|gaps| gaps.name == name).unwrap_or_else(|| {
-            all.push(IndexGaps { name, index: index.clone(), ranges: RangeSet::default() });
-            all.len() - 1
+        let position = all.iter().position(|gaps| Arc::ptr_eq(&gaps.index, index)).unwrap_or_else(|| {
+            let name = index.compute_name();
+            all.iter().position(|gaps| gaps.name == name).unwrap_or_else(|| {
+                all.push(IndexGaps { name, index: index.clone(), ranges: RangeSet::default() });
+                all.len() - 1
+            })
         });
         let is_new = all[position].ranges.insert(range);
         held.gap_count += usize::from(is_new);

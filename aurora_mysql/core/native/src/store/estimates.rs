@@ -18,7 +18,9 @@ use crate::ids::Lsn;
 use crate::key;
 
 /// Counting fewer entries again is cheap, and small ranges change quickly.
-const MIN_CACHED_ENTRIES: usize = 512;
+const MIN_CACHED_ENTRIES: usize = 256;
+/// A probe with this limit continues until its count can be cached, because longer ones of its range usually follow.
+const MIN_EXTENDED_LIMIT: usize = 64;
 const MAX_CACHED: usize = 256;
 const MAX_AGE: Duration = Duration::from_secs(2);
 /// A range counts as a large one if this many of its pages are not in the cache.
@@ -74,10 +76,11 @@ impl Store {
         }
         let KeyRange::Between(start, end) = range else { return Ok(Some(limit.min(1))) };
         let subject = Subject::Range(index, start, end);
-        let cached = (limit >= MIN_CACHED_ENTRIES).then(|| table.estimates.get(&subject)).flatten();
+        let cached = (limit >= MIN_EXTENDED_LIMIT).then(|| table.estimates.get(&subject)).flatten();
         if let Some(cached) = cached.filter(|it| it.rows >= limit || !it.is_lower_bound) {
             return Ok(Some(cached.rows.min(limit)));
         }
+        let (wanted, limit) = (limit, if limit < MIN_EXTENDED_LIMIT { limit } else { limit.max(MIN_CACHED_ENTRIES) });
         let (mut count, max_pages) = (0, PAGES_READ.get() + MAX_PAGES);
         self.visit_keys(table, index, start, end, false, |_| {
             count = if PAGES_READ.get() > max_pages && count > MAX_SAMPLED_ENTRIES { limit } else { count + 1 };
@@ -86,7 +89,7 @@ impl Store {
         if count >= MIN_CACHED_ENTRIES {
             table.estimates.put(&subject, count, count >= limit);
         }
-        Ok(Some(count.min(limit)))
+        Ok(Some(count.min(wanted)))
     }
 
     /// Returns the average number of rows that have the same values in the first `parts` columns of an index.
