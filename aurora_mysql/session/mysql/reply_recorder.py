@@ -1,6 +1,7 @@
 """Records a command whose response and effects follow from the session's state, so that the core can replay it.
 
-These are COM_RESET_CONNECTION, and SET and SELECT statements that use only system variables and constants.
+These are COM_RESET_CONNECTION, USE of the current database, and SET and SELECT statements that use only system
+variables and constants.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Recognizes the SET statements and queries that depend only on system variables, and change only the session's.
+"""Recognizes the USE, SET and SELECT statements that read only system variables, and change only the session.
 
 The rules accept what drivers and frameworks send. Any token that they don't know rejects the statement.
 """
@@ -14,7 +14,7 @@ from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 
 #: Most statements lack these, and are not tokenized.
 _CANDIDATE = re.compile(
-    r"\s*(?:/\*(?>.*?\*/)\s*)?(?:SET\s+(?!@\w)|SELECT\s+(?:@@|(?:VERSION|DATABASE|SCHEMA)\())", re.I
+    r"\s*(?:/\*(?>.*?\*/)\s*)?(?:USE\s|SET\s+(?!@\w)|SELECT\s+(?:@@|(?:VERSION|DATABASE|SCHEMA)\())", re.I
 )
 #: The tokens of a text with these depend on sql_mode, or on what a comment holds.
 _AMBIGUOUS = re.compile(r'["\\]|/\*[!+M]')
@@ -42,6 +42,8 @@ def _list_variables(sql: str) -> tuple[str, ...] | None:
         verb, *tokens = tokenize(sql.rstrip("; \t\r\n"))
         if not tokens or any(token.text == ";" for token in tokens):
             return None
+        if verb.upper == "USE":
+            return ()
         return tuple(_read_set(tokens) if verb.upper == "SET" else _read_expressions(tokens))
     except (_OtherStatementError, MySQLError):
         return None  # the executor reports a syntax error

@@ -74,7 +74,7 @@ def _compare(server: LocalServer, commands: _Commands, driver: DriverSession = _
 
 @pytest.mark.parametrize("driver", _DRIVERS, ids=lambda driver: driver.name)
 def test_recorded_sessions_run_in_the_core(server: LocalServer, driver: DriverSession) -> None:
-    assert _compare(server, driver.commands, driver) == [one for one in driver.commands if one.startswith(b"\x03USE")]
+    assert _compare(server, driver.commands, driver) == []
 
 
 @pytest.mark.parametrize(
@@ -88,6 +88,7 @@ def test_recorded_sessions_run_in_the_core(server: LocalServer, driver: DriverSe
         (["SET time_zone = '+01:00'", "SET autocommit = 0", _WRITE, _RESET, "SELECT @@time_zone", _READ], []),
         ([_PREPARE, _EXECUTE, "SET sql_select_limit = 0", _EXECUTE, "SET sql_select_limit = 1", _EXECUTE], []),
         ([_PREPARE, _EXECUTE, _RESET, _EXECUTE], [3]),
+        (["USE d", "SELECT DATABASE()", "USE mysql", "SELECT DATABASE()"], [2]),
         (["SET @a = 1", _RESET, "SELECT @a"], [0, 1, 2]),
         (["SET time_zone = '+02:00'", "SHOW VARIABLES LIKE 'time_zone'"], [1]),
         (["SET wait_timeout = 0", "SHOW WARNINGS", "SET time_zone = 'x'", "SELECT @@error_count"], [0, 1, 2, 3]),

@@ -24,7 +24,7 @@ pub mod name;
 pub mod report;
 mod waits;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, btree_map};
 
 use crate::ids::{OwnerId, SessionId, TableId};
 use gaps::GapLocks;
@@ -93,21 +93,28 @@ pub struct LockManager {
 impl LockManager {
     /// Grants a lock unless the owner would have to wait. The owner keeps the stronger of its old mode and `mode`.
     pub fn try_acquire(&mut self, owner: Owner, name: &Name, mode: Mode) -> bool {
-        let Some(lock) = self.locks.get_mut(name) else {
-            let slot = add_name(&mut self.owners, owner, name);
-            self.locks.insert(name.clone(), Lock::Single(owner.id, Holding { mode, slot }));
-            return true;
+        self.try_upgrade(owner, name, mode).is_some()
+    }
+
+    /// Does the same, and if the owner now has the lock, returns the mode that it had before.
+    pub fn try_upgrade(&mut self, owner: Owner, name: &Name, mode: Mode) -> Option<Option<Mode>> {
+        let lock = match self.locks.entry(name.clone()) {
+            btree_map::Entry::Occupied(entry) => entry.into_mut(),
+            btree_map::Entry::Vacant(entry) => {
+                entry.insert(Lock::Single(owner.id, Holding { mode, slot: add_name(&mut self.owners, owner, name) }));
+                return Some(None);
+            }
         };
         let held = lock.get(owner.id).map(|holding| holding.mode);
         let wanted = held.map_or(mode, |held| held.join(mode));
         if held == Some(wanted) {
-            return true;
+            return Some(held);
         }
         let is_open = lock.is_free(wanted) || lock.is_open_to_holder(&self.owners, owner.session, wanted);
         if is_open {
             grant(lock, &mut self.owners, owner, name, wanted);
         }
-        is_open
+        is_open.then_some(held)
     }
 
     /// Returns whether a session without this lock would get it at once.
@@ -165,10 +172,14 @@ impl LockManager {
         if held.names.is_empty() && held.gap_tables.is_empty() {
             self.owners.remove(&owner);
         }
-        match self.locks.get_mut(&name).expect("a held lock is in the table") {
-            Lock::Single(..) => drop(self.locks.remove(&name)),
+        let btree_map::Entry::Occupied(mut entry) = self.locks.entry(name) else {
+            unreachable!("a held lock is in the table")
+        };
+        match entry.get_mut() {
+            Lock::Single(..) => drop(entry.remove()),
             Lock::Shared(shared) => {
                 shared.remove_holder(owner);
+                let name = entry.key().clone();
                 self.grant_queued(&name);
             }
         }

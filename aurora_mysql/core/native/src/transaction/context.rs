@@ -271,12 +271,12 @@ impl<'a> Context<'a> {
     }
 
     fn grant(&self, locks: &mut LockManager, name: &Name, mode: Mode) -> Grant {
-        let held = locks.get_mode(self.owner.id, name);
-        if held.is_some_and(|held| held.join(mode) == held) {
+        let earlier = locks.try_upgrade(self.owner, name, mode);
+        if earlier.flatten().is_some_and(|held| held.join(mode) == held) {
             return Grant::Held;
         }
         self.has_new_locks.set(true);
-        if locks.try_acquire(self.owner, name, mode) { Grant::New(held) } else { Grant::Busy }
+        earlier.map_or(Grant::Busy, Grant::New)
     }
 
     pub fn try_lock(&self, name: &Name, mode: Mode) -> Grant {
