@@ -266,7 +266,10 @@ def test_kill_reaches_the_statement_wherever_it_runs(cluster, connect, endpoint,
 
 
 def count_native(cluster, instances):
-    return sum(int(cluster.query("SHOW GLOBAL STATUS LIKE 'Aurora_native_statements'", at)[0][1]) for at in instances)
+    """Count the native statements, without those that the client library sends when it connects."""
+    digests = "performance_schema.events_statements_summary_by_digest"
+    sql = f"SELECT SUM(COUNT_NATIVE) FROM {digests} WHERE DIGEST_TEXT NOT LIKE 'SET %'"
+    return sum(int(cluster.query(sql, at)[0][0] or 0) for at in instances)
 
 
 def repeat_until_native(cluster, instances, session, *statements):

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::MAX_WORK;
 use super::functions::Zone;
-use super::plan::{Code, KeyPart};
+use super::plan::{Code, Instruction, KeyPart};
 use crate::collation::Collation;
 use crate::key::{OrderedColumn, OrderedIndex};
 
@@ -26,6 +26,8 @@ pub struct Program {
     pub zone: Zone,
     /// For each number of a request, the function if it is pure.
     pub(super) functions: Vec<Option<PureFunction>>,
+    /// Some function of the program has no opcode.
+    pub calls_python: bool,
     /// The number of consecutive executions that were overruns, or were skipped for that reason.
     overruns: AtomicU32,
 }
@@ -38,7 +40,8 @@ impl Program {
         zone: Zone,
         functions: Vec<Option<PureFunction>>,
     ) -> Self {
-        Self { code, constants, collations, zone, functions, overruns: 0.into() }
+        let calls_python = code.instructions.iter().any(|one| matches!(one, Instruction::Request(..)));
+        Self { code, constants, collations, zone, functions, calls_python, overruns: 0.into() }
     }
 
     /// Returns the index that has the sort keys of these columns.

@@ -155,6 +155,10 @@ impl Command {
         !self.writes.is_empty() || self.program.as_ref().is_some_and(|program| !program.code.tables.is_empty())
     }
 
+    pub fn calls_python(&self) -> bool {
+        self.program.iter().chain(self.writes.iter().flat_map(|plan| &plan.programs)).any(|one| one.calls_python)
+    }
+
     fn accepts(&self, literals: &[Value]) -> bool {
         let Description { literals: kinds, max_byte, action, .. } = &self.description;
         (literals.len() == kinds.len() || (literals.len() > kinds.len() && matches!(action, Action::Insert)))

@@ -383,7 +383,9 @@ impl Runner {
         let is_autocommit = status & STATUS_AUTOCOMMIT != 0 || !self.has_used_tables;
         let handle = self.transaction.take().unwrap_or_else(|| self.begin(core, is_autocommit, false));
         let (page_waker, handle) = (self.allow_page_wait(waker), &*self.transaction.insert(handle));
-        let mut context = Context::new(&core.shared, handle, flags, lock_timeout.and(Some(waker)));
+        // A statement that declined after its wait would lose its place in the lock's queue.
+        let may_wait = lock_timeout.is_some() && (flags.may_call_python || !plan.calls_python());
+        let mut context = Context::new(&core.shared, handle, flags, may_wait.then_some(waker));
         let status = status | describe_status(context.options);
         (context.flags.status, context.flags.deprecates_eof) = (status, deprecates_eof);
         let sequence = statement.append_header(out, status, deprecates_eof);
