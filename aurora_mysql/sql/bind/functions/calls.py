@@ -141,15 +141,17 @@ def _mark_bytewise(function: Function, e: FunctionCall) -> bool:
 
 
 def _build_row_form(context: BindContext, e: FunctionCall) -> Expr:
-    function = FUNCTIONS[e.operation]
     if e.is_bytewise or (e.operation in _BINARY_IF_ARGUMENT_IS and _has_binary_strings(e)):
         return _build_bytewise(context, e)
-    if (rule := row_rule.get(e.operation)) is not None:
-        value = rule(context, e)
-    else:
-        require(function.body_applies is None or function.body_applies(e.args))
-        value = call_python(e) if function.opcode is None else call_opcode(e, function.opcode)
-    return add_lookups(e, value)
+    rule = row_rule.get(e.operation)
+    return add_lookups(e, build_declared(e) if rule is None else rule(context, e))
+
+
+def build_declared(e: FunctionCall) -> Expr:
+    """Return the call of the opcode or the Python body that the function declares."""
+    function = FUNCTIONS[e.operation]
+    require(function.body_applies is None or function.body_applies(e.args))
+    return call_python(e) if function.opcode is None else call_opcode(e, function.opcode)
 
 
 def _has_binary_strings(e: FunctionCall) -> bool:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, build_declared, row_rule
 from aurora_mysql.sql.bind.functions.control_flow import forward_argument
 from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, make_quotient, to_operands
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
-from aurora_mysql.sql.bind.row_forms.conversions import conform, to_any_number, to_double, to_int, to_number
+from aurora_mysql.sql.bind.row_forms.conversions import compute, conform, to_any_number, to_double, to_int, to_number
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -71,6 +71,13 @@ row_rule("sign")(
         e.type, {"arithmetic": "sign"}, (to_double if e.values[0].type.kind == "wide" else to_number)(e.values[0])
     )
 )
+
+
+@row_rule("bit_count")
+def _build_bit_count(_: BindContext, e: FunctionCall) -> Expr:
+    if e.args[0].is_binary_string:
+        return compute(e.type, lambda data: int.from_bytes(data).bit_count(), *e.values)
+    return build_declared(e)
 
 
 @row_rule("log")

@@ -13,6 +13,7 @@ from aurora_mysql.sql.bind.functions.calls import (
     CONVERSIONS,
     binds_call,
     binds_syntax,
+    build_declared,
     call_python,
     convert_arguments,
     find_body,
@@ -80,6 +81,12 @@ def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
         return make_call(binder, e.operation, value.type, e.args, **value.copy_facts())
     e.has_literals = True  # the result has characters that its column may lack
     return None
+
+
+@row_rule("upper", "lower")
+def _build_case_change(_: BindContext, e: FunctionCall) -> Expr:
+    (value,) = e.values
+    return value if value.type.kind == "binary" else build_declared(e)
 
 
 @row_rule("lpad", "rpad")

@@ -39,6 +39,8 @@ OPTIONS = {
     "date.add_microseconds": [[1, -604_800_000_000]],
     "date.count_months": [[1, 12]],
     "date.count_microseconds": [[1, 604_800_000_000]],
+    "json.scalar": [FLAGS],
+    "json.returned": [["int", "uint", {"number": 3}, "date", "datetime", "time"]],
     "json.elements": [["signed", "unsigned", {"char": 3}]],
     "spatial.relate": RELATIONS,
     "spatial.relate_boxes": RELATIONS,
