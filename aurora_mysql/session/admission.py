@@ -11,6 +11,8 @@ from time import perf_counter
 _TIME_SLICE_S = 0.005
 #: Uncached statements started per iteration. Each takes about 0.3 ms, often more.
 MAX_UNCACHED_STATEMENTS = 16
+#: Of this many short commands, such as logins, only one starts a time slice, which costs an iteration of its own.
+_SHORT_COMMANDS_PER_SLICE = 8
 
 
 class AdmissionControl:
@@ -21,13 +23,17 @@ class AdmissionControl:
         self._loop = loop
         self._deferred: deque[Callable[[], None]] = deque()
         self._until_s: float | None = None
+        self._short_commands = 0
         #: Tasks waiting in :meth:`wait_for_slot`, and the number of slots left in this iteration.
         self._waiting: deque[asyncio.Future[None]] = deque()
         self._free_slots: int | None = None
 
-    def try_admit(self) -> bool:
+    def try_admit(self, *, is_short: bool = False) -> bool:
         """Return True if a statement may start now. Otherwise the caller must :meth:`defer` it."""
         if self._until_s is None:
+            self._short_commands += is_short
+            if is_short and self._short_commands % _SHORT_COMMANDS_PER_SLICE:
+                return True
             self._until_s = perf_counter() + _TIME_SLICE_S
             self._loop.call_soon(self._run_deferred)
             return True

@@ -59,10 +59,10 @@ class Channel(PacketChannel):
         self.busy = True
         self._task = self.loop.create_task(self._run(run_as(StatementIdentity.get_running(), work)))
 
-    def start_eagerly(self, work: Coroutine[Any, Any, None]) -> None:
+    def start_eagerly(self, work: Coroutine[Any, Any, None], *, is_short: bool = False) -> None:
         """Run `work` synchronously until it first suspends, unless admission control defers it."""
         steps = run_as(StatementIdentity.get_running(), work)
-        if not self.server.admission.try_admit():
+        if not self.server.admission.try_admit(is_short=is_short):
             self.busy = True
             self.server.admission.defer(partial(self._start_deferred, steps))
             return

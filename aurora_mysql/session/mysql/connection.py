@@ -80,7 +80,7 @@ class Connection(Channel):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport = cast(asyncio.Transport, transport)
-        self._attach(transport)
+        self._attach(transport, has_keepalive=self._proxied is None)
         firewall = self.server.firewall
         port = self._find_dialled_port(transport)
         self.dialled_port = port or 0
@@ -144,7 +144,9 @@ class Connection(Channel):
         if is_tls_request(payload) and self.try_start_tls():
             return
         self.phase = Phase.LOGIN
-        self.start_eagerly((resume if payload.startswith(RESUME) else log_in)(self, payload, self.logged_in))
+        self.start_eagerly(
+            (resume if payload.startswith(RESUME) else log_in)(self, payload, self.logged_in), is_short=True
+        )
         if not self.busy:
             self.command_done()
 

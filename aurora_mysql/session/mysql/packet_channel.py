@@ -100,7 +100,7 @@ class PacketChannel(asyncio.Protocol, ABC):
 
     # --- transport events ---
 
-    def _attach(self, transport: asyncio.Transport) -> None:
+    def _attach(self, transport: asyncio.Transport, *, has_keepalive: bool = False) -> None:
         self._transport = transport
         transport.set_write_buffer_limits(high=self.settings.write_buffer_bytes)
         peer = transport.get_extra_info("peername")
@@ -114,7 +114,8 @@ class PacketChannel(asyncio.Protocol, ABC):
             if not isinstance(peer, tuple) and sock.family == socket.AF_UNIX:
                 self.is_unix_socket, self.peer_host = True, "localhost"
             # Keepalive detects clients whose machine has vanished, so that their locks are released.
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            if not has_keepalive:
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
 
     def _note_login_progress(self) -> None:
         """Restart connect_timeout, because the client has sent something."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import socket
 import time
 from collections import OrderedDict
 from collections.abc import Callable
@@ -81,6 +82,8 @@ class SqlServer(ConnectionOwner):
         address = listen_arguments(host, port, reuse_port=reuse_port)
         create = protocol or (lambda: Connection(self))
         server: asyncio.Server = await self.loop.create_server(create, backlog=BACKLOG, **address)
+        for listener in server.sockets:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # its connections inherit this
         actual: int = server.sockets[0].getsockname()[1]
         self._listeners[host, actual] = server
         self.is_draining = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 
@@ -175,6 +176,18 @@ def test_a_repeated_login_is_checked_again(shared_server: LocalServer, change: s
             log_in("secret")
         query(admin, "SET GLOBAL offline_mode = OFF, init_connect = ''")
         query(admin, "DROP USER guest, reading")
+
+
+def test_connections_inherit_keepalive(shared_server: LocalServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    options, greet = [], Connection._greet
+
+    def note_option(connection: Connection) -> None:
+        options.append(connection.find_lendable_socket()[0].getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE))
+        greet(connection)
+
+    monkeypatch.setattr(Connection, "_greet", note_option)
+    shared_server.connect().close()
+    assert options == [1]
 
 
 def test_dirty_reads_see_all_writers(server: LocalServer) -> None:
