@@ -80,7 +80,9 @@ def _reserves_unused_ids(d: Difference) -> object:
     unknown_count = re.search(
         r"^REPLACE|^CALL|^ALTER.* AUTO_INCREMENT(,|$)|^INSERT.*(IGNORE|DUPLICATE|SELECT|\), \()", d.step.sql
     )
-    return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count)
+    # CREATE TRIGGER makes InnoDB read the stored counter, which includes the explicit ids of failed rows.
+    reloads = d.step.sql.startswith("CREATE TRIGGER")
+    return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count or reloads)
 
 
 def _skips_uncommitted_row(d: Difference) -> bool:
@@ -117,6 +119,13 @@ def _sets_generated_id_to_null(d: Difference) -> object:
     return any(_refused(1048, pattern=rf"DUPLICATE KEY UPDATE.* {name} = NULL")(d) for name in names)
 
 
+def _follows_null_before_trigger(d: Difference) -> object:
+    """Match a write after a statement has set a NOT NULL column to NULL in a table with a BEFORE UPDATE trigger."""
+    tables = [table for table in d.schema.values() if _has_run(d, f"BEFORE UPDATE ON {table.name} ")]
+    names = [column.name for table in tables for column in table.columns.values() if not column.nullable]
+    return _accepted(1048)(d) and any(f"{name} = NULL" in step.sql for name in names for step in d.transcript[:-1])
+
+
 def _counts_unchanged_upsert(d: Difference) -> object:
     """Match an upsert for which MySQL counts more rows. The rows themselves are still compared."""
     is_higher = _is(Aspect.AFFECTED, "DUPLICATE KEY UPDATE")(d) and d.theirs.affected > d.ours.affected
@@ -145,6 +154,7 @@ KNOWN = (
     Known(
         "null-left-by-failed-insert", lambda d: _accepted(1048, pattern="^UPDATE")(d) and _has_run(d, "BEFORE INSERT")
     ),
+    Known("null-left-by-failed-update", _follows_null_before_trigger),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),
     Known("call-affected-rows", _is(Aspect.AFFECTED, "^CALL"), diverges=False),
     Known("self-referencing-cascade", lambda d: _accepted(1451, pattern="^UPDATE")(d) and _has_self_reference(d)),

@@ -73,6 +73,7 @@ class Invocation(Variables):
                 else:
                     await self._run_task(task)
             except MySQLError as error:
+                self.ctx.row_count = -1
                 raised = RaisedCondition("Error", error.errno, error.sqlstate, error.message)
                 if error.errno == 1317 or not self.frame.try_handle(position, raised):
                     raise
@@ -135,6 +136,7 @@ class Invocation(Variables):
             return
         if isinstance(task, Signal):
             condition = await conditions.build_signal(task, self)
+            self.ctx.row_count = 0 if condition.level != "Error" or condition.sqlstate.startswith("01") else -1
             if condition.level == "Error" and self.frame.try_handle(self.frame.position, condition):
                 return
             conditions.report_unhandled(condition, self.ctx)

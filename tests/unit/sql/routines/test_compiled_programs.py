@@ -95,8 +95,8 @@ def test_cursors_handlers_calls_and_result_sets_run_in_the_core(run):
         CLOSE amounts; COMMIT;
         SELECT n INTO amount FROM items WHERE id = 99;
         SELECT total, done, CONCAT(label, '!'); END""")
-    assert run.run_natively("CALL report(-0.5, 2, 'a')") == [[(1, 20)], [(Decimal("29.5"), 2, "a!")], []]
-    assert run.run_natively("CALL report(NULL, 3, NULL)") == [[(1, 30)], [(None, 2, None)], []]
+    assert run.run_natively("CALL report(-0.5, 2, 'a')") == [[(-1, 20)], [(Decimal("29.5"), 2, "a!")], []]
+    assert run.run_natively("CALL report(NULL, 3, NULL)") == [[(-1, 30)], [(None, 2, None)], []]
     assert run("SELECT MAX(id) = LAST_INSERT_ID(), MAX(id) = COUNT(*) FROM log") == [(1, 1)]
 
 
@@ -121,6 +121,13 @@ def test_a_default_sees_only_earlier_declarations(run):
     run("""CREATE PROCEDURE shadow(b INT) BEGIN
         DECLARE a INT DEFAULT b; DECLARE b INT DEFAULT a + 1; SELECT a, b; END""")
     assert run.run_natively("CALL shadow(1)") == [[(1, 2)], []]
+
+
+def test_row_count_after_a_handled_condition(run):
+    run("""CREATE PROCEDURE counts() BEGIN DECLARE a, b INT; DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;
+        INSERT INTO items VALUES (1, 1); SET a = ROW_COUNT(); SIGNAL SQLSTATE '01000'; SET b = ROW_COUNT();
+        SIGNAL SQLSTATE '45000'; SELECT a, b, ROW_COUNT(); END""")
+    assert run("CALL counts()") == [(-1, 0, -1)]
 
 
 def test_rounding_stays_in_the_core_unless_its_note_is_seen(run):

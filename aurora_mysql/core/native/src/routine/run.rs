@@ -87,6 +87,7 @@ impl<'a> Session<'a> {
             Fetch(at) | Close(at) if frame.cursors[at].is_none() => return Err(Declined::Program),
             Fetch(at) if frame.cursors[at].as_ref().and_then(Cursor::peek).is_none() => {
                 let is_handled = frame.try_handle(code, position, Condition::no_data("Error"), &mut self.diagnostics);
+                self.flags.results.row_count = Some(-1);
                 return require(is_handled, Declined::Program);
             }
             Run | JumpUnless(_) | Return | Open(_) | Fetch(_) => {
