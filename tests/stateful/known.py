@@ -126,6 +126,14 @@ def _follows_null_before_trigger(d: Difference) -> object:
     return _accepted(1048)(d) and any(f"{name} = NULL" in step.sql for name in names for step in d.transcript[:-1])
 
 
+def _reads_default_in_trigger(d: Difference) -> object:
+    """Match the audit rows of a BEFORE INSERT trigger that reads a column whose default is an expression."""
+    script = "\n".join(step.sql for step in d.transcript)
+    names = re.findall(r"BEFORE INSERT .*? DEFAULT NEW\.(\w+)", script)
+    is_audit = d.aspect is Aspect.CONTENTS and d.detail.startswith("audit ")
+    return is_audit and any(re.search(rf"\b{name} [A-Z ]+ DEFAULT \(", script) for name in names)
+
+
 def _counts_unchanged_upsert(d: Difference) -> object:
     """Match an upsert for which MySQL counts more rows. The rows themselves are still compared."""
     is_higher = _is(Aspect.AFFECTED, "DUPLICATE KEY UPDATE")(d) and d.theirs.affected > d.ours.affected
@@ -155,6 +163,7 @@ KNOWN = (
         "null-left-by-failed-insert", lambda d: _accepted(1048, pattern="^UPDATE")(d) and _has_run(d, "BEFORE INSERT")
     ),
     Known("null-left-by-failed-update", _follows_null_before_trigger),
+    Known("default-before-trigger", _reads_default_in_trigger),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),
     Known("call-affected-rows", _is(Aspect.AFFECTED, "^CALL"), diverges=False),
     Known("self-referencing-cascade", lambda d: _accepted(1451, pattern="^UPDATE")(d) and _has_self_reference(d)),

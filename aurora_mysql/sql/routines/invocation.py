@@ -169,9 +169,8 @@ class Invocation(Variables):
             return
         ctx.clear_warnings()
         try:
-            typed = self.try_bind_typed(statement) if is_typed else None
-            is_done = self.try_set_counter(statement)
-            result = Ok() if is_done else await self.runner(ctx, typed or self.bind(statement), self.tx)
+            bound = self.bind(statement) if task.into else self.bind_result(statement, is_compiled=is_typed)
+            result = Ok() if self.try_set_counter(statement) else await self.runner(ctx, bound, self.tx)
         finally:
             ctx.previous_warnings = ()
         if isinstance(result, Ok):

@@ -18,13 +18,18 @@ from aurora_mysql.sql.routines import variable_binding as binding
 Resolver = Callable[[tuple[str, str]], tuple[int, ColumnType, Value] | None]
 
 
-def try_bind_parameters(statement: Statement, resolve: Resolver, *, has_rows: bool) -> Statement | None:
-    """Return `statement` with a parameter for each variable, or None if the plan must see the value of one."""
+def try_bind_parameters(
+    statement: Statement, resolve: Resolver, *, has_rows: bool, only_items: bool = False
+) -> Statement | None:
+    """Return `statement` with a parameter for each variable, or None if the plan must see the value of one.
+
+    With `only_items`, just the variables that are a whole select item become parameters.
+    """
     references, items = binding.find_references(statement, has_rows=has_rows), binding.list_lone_items(statement)
     tokens, literals, index = list[str](), dict[int, tuple[str, Value]](), 0
     while index < len(statement.tokens):
         token, name = statement.tokens[index], references.get(index)
-        if name is None or (found := resolve(name)) is None:
+        if name is None or (only_items and index not in items) or (found := resolve(name)) is None:
             if index in statement.literals:
                 literals[len(tokens)] = statement.literals[index]
             tokens.append(token)

@@ -19,6 +19,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.context.services import RunInner
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.parse.statement_kinds import QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.statement import Statement, query_for_value
 from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.flow import Local, Names, Test
@@ -128,8 +129,12 @@ class Variables:
     def bind(self, statement: Statement) -> Statement:
         return bind_variables(statement, self.look_up, has_rows=self.rows is not None)
 
-    def try_bind_typed(self, statement: Statement) -> Statement | None:
-        return try_bind_parameters(statement, self.resolve, has_rows=self.rows is not None)
+    def bind_result(self, query: Statement, *, is_compiled: bool) -> Statement:
+        """Bind a query for the client, whose columns have the types of variables wherever the query runs."""
+        if query.type not in QUERY_TYPES or any(token.upper() == "INTO" for token in query.tokens):
+            return self.bind(query)
+        typed = try_bind_parameters(query, self.resolve, has_rows=self.rows is not None, only_items=not is_compiled)
+        return typed if typed and is_compiled else self.bind(typed or query)
 
     async def evaluate(self, source: str, target: ColumnType | None = None) -> Value:
         """Evaluate an expression for a destination of type `target`. Raises 1242 and any error of the expression.
