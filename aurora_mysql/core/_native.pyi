@@ -890,8 +890,8 @@ class TextRows:
     """The rows of a VALUES list or of delimited text. Large texts are read without the GIL."""
 
     @staticmethod
-    def read_values(text: bytes) -> tuple[TextRows, bytes, tuple[int, int], int] | None:
-        """Return the cells of the rows that `text` starts with, their sample, its rows and literals, and their end.
+    def read_values(text: bytes) -> tuple[TextRows, bytes, tuple[int, int, int], int] | None:
+        """Return the cells of the rows that `text` starts with, their sample, its `Folded.values`, and their end.
 
         Return None if the text must be tokenized. It is UTF-8, encoded with surrogatepass.
         """

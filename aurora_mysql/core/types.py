@@ -119,8 +119,8 @@ class Folded(NamedTuple):
     bound: list[Any]
     literals: list[Any]
     runs: list[list[int]]
-    #: The numbers of rows and of literals in the sample of a VALUES list.
-    values: tuple[int, int] | None
+    #: The numbers of rows, literals and columns in the sample of a VALUES list.
+    values: tuple[int, int, int] | None
     has_unusual_spelling: bool
     #: The cache has a statement that serves it.
     is_compiled: bool

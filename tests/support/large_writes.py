@@ -12,7 +12,7 @@ from aurora_mysql.engine.transaction import write_input
 from aurora_mysql.redo import spilled_changes
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.executor import executor
-from aurora_mysql.sql.statements.dml import insert, update
+from aurora_mysql.sql.statements.dml import insert, scanned_insert, update
 from aurora_mysql.sql.statements.row_writer import batched_lookups, locked_rows, requests
 
 
@@ -37,7 +37,7 @@ def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 
     monkeypatch.setattr(write_input, "SPOOL_BYTES", 50 * batch_rows)
     monkeypatch.setattr(spilled_changes, "MEMORY_BYTES", 0)
     monkeypatch.setattr(large_overlay, "MEMORY_BYTES", 0)
-    for module in (write_input, locked_rows, insert, update):
+    for module in (write_input, locked_rows, scanned_insert, update):
         monkeypatch.setattr(module, "BATCH_ROWS", batch_rows)
     monkeypatch.setattr(batched_lookups, "MIN_ROWS", 1)
     for module in (requests, insert, update):

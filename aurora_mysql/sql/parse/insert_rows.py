@@ -79,7 +79,7 @@ def try_read_token_rows(statement: Statement) -> Statement | None:
     return _try_attach(replace(statement, tokens=tokens, literals=literals), rows, sample.decode(), counts)
 
 
-def _try_attach(statement: Statement, rows: TextRows, sample: str, counts: tuple[int, int]) -> Statement | None:
+def _try_attach(statement: Statement, rows: TextRows, sample: str, counts: tuple[int, int, int]) -> Statement | None:
     """Give a statement the `rows` of its sample, if the tokenizer has found the same literals in that as the core."""
     found, first = cut_any_length(sample), find_first_row(statement)
     if found is None or len(found.literals) != counts[1] or first is None or statement.param_count or not rows.width:

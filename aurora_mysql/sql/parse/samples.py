@@ -45,10 +45,11 @@ class Repetition(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """The numbers of rows and of literals in the sample of a VALUES list, or the repetitions of another statement."""
+    """The numbers of rows, literals and columns in the sample of a VALUES list, or another statement's repetitions."""
 
     row_count: int = 0
     row_literals: int = 0
+    column_count: int = 0
     repetitions: tuple[Repetition, ...] = ()
 
 

@@ -173,12 +173,9 @@ class RestrictionFinder:
                     yield from self._list_lookups(column, tree.Comparison(types.BOOL, sides, operator=operator))
                 template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
                 yield from self._apply(template, column, expr.collation)
-        elif (keys := find_repeated_keys(expr)) is not None:
-            for number, part in enumerate(keys.parts):
-                whole = condition if len(keys.parts) == 1 else None
-                template = Restriction(0, "equal", part.values, condition=whole, repeated=(keys, number))
-                yield from self._apply(template, part.subject, part.collation)
-        elif isinstance(expr, tree.InList) and expr.repetition is None:
+        elif isinstance(expr, tree.InList | tree.RepeatedOr) and expr.repetition is not None:
+            yield from self._restrict_repeated(expr, condition)
+        elif isinstance(expr, tree.InList):
             template = Restriction(0, "equal", expr.operands[1:], list_index=expr.list_index, condition=condition)
             yield from self._apply(template, expr.operands[0], expr.collation)
         elif isinstance(expr, tree.InQuery):
@@ -189,6 +186,20 @@ class RestrictionFinder:
             yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
         else:
             yield from self._list_lookups(expr)
+
+    def _restrict_repeated(self, expr: tree.InList | tree.RepeatedOr, condition: Expr) -> Iterator[Restriction]:
+        found: list[Restriction] = []
+        if (keys := find_repeated_keys(expr)) is not None:
+            for number, part in enumerate(keys.parts):
+                whole = condition if len(keys.parts) == 1 else None
+                template = Restriction(0, "equal", part.values, condition=whole, repeated=(keys, number))
+                found += self._apply(template, part.subject, part.collation)
+        yield from found
+        if isinstance(expr, tree.RepeatedOr) and all(options := self._list_options(tree.Or(expr.type, expr.operands))):
+            # The whole statement can search further columns, and then locks fewer rows. If an index has them, these
+            # values keep the sample from being compiled.
+            missing = {one.position for option in options for one in option} - {one.position for one in found}
+            yield from (Restriction(at, "equal", (tree.Unsupported(types.NULL),) * 2) for at in sorted(missing))
 
     def _list_lookups(self, expr: Expr, *guard: Expr) -> Iterator[Restriction]:
         expr = resolve(expr, self._merged)

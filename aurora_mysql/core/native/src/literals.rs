@@ -109,6 +109,10 @@ impl<'a> Query<'a> {
             }
             [b'0'..=b'9', ..] => return self.read_number(text),
             [first, ..] if continues_name(first) => count_while(text, continues_name),
+            // Adjacent comments are one token, so that the search for the statement's end passes them only once.
+            [b'/' | b'-' | b'#', ..] if measure_comment(text).is_some() => {
+                text.len().checked_sub(skip_comments(text).len())?
+            }
             [b'/', b'*', rest @ ..] => {
                 let inner = rest.get(..rest.windows(2).position(|pair| pair == b"*/")?)?;
                 // A version comment holds code, in which these could hide its end.
@@ -121,7 +125,6 @@ impl<'a> Query<'a> {
                 self.key.push(*byte);
                 return Some(1);
             }
-            [b'-' | b'#', ..] => measure_comment(text).unwrap_or(1),
             _ => 1,
         };
         self.key.extend_from_slice(text.get(..length).filter(|token| is_utf8(token))?);

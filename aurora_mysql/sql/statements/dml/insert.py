@@ -203,7 +203,8 @@ class InsertPlan:
     @property
     def takes_rows(self) -> bool:
         """True if the plan serves all rows that its sample stands for."""
-        has_rows = self.sample is not None and self.sample.row_count == len(self.rows) > 0
+        sample = self.sample or Sample()
+        has_rows = (sample.row_count, sample.column_count) == (len(self.rows), len(self.targets)) and bool(self.rows)
         return has_rows and not (len(self.rows) > 1 and any(self.explicit_generated))
 
     async def begin(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value], row_count: int) -> RowInserter:

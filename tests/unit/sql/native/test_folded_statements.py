@@ -149,6 +149,28 @@ def test_documents_are_stored_as_python_normalizes_them(twins: Twins) -> None:
             assert is_stored and twins.native.run("SELECT j FROM documents WHERE id = 1")[-2][1:] == expected, text
 
 
+@pytest.mark.parametrize("rows", ["(ROW(1, 2)), (ROW(3, 'x'))", "(1 /*!50000 , NULL*/), (1 + 1 /*!50000 , NULL*/)"])
+def test_values_that_only_the_parser_tells_apart(twins: Twins, rows: str) -> None:
+    for count in range(1, 5):
+        twins.compare(f"INSERT INTO t (k, s) VALUES {','.join([rows] * count)}")
+    twins.compare("SELECT * FROM t")
+
+
+@pytest.mark.parametrize(
+    ("subject", "items"),
+    [("(id, e)", "(1, 1), (2, 1)"), ("(id, s)", "(1, '1'), (2, 2)"), ("e", "1, 1"), ("id", "1, 2")],
+)
+def test_lists_lock_only_the_searched_rows(twins: Twins, subject: str, items: str) -> None:
+    with twins.server.connect() as first, twins.server.connect() as second:
+        query(first, "CREATE TABLE IF NOT EXISTS locked (id INT PRIMARY KEY, e ENUM('a', 'b'), s CHAR(3), KEY (e))")
+        query(first, "REPLACE locked VALUES " + ",".join(f"({n}, {1 + (n > 2)}, {n})" for n in range(60)))
+        query(first, "BEGIN")
+        for count in range(1, 5):
+            query(first, f"SELECT * FROM locked WHERE {subject} IN ({','.join([items] * count)}) FOR UPDATE")
+        assert query(second, "SELECT id FROM locked WHERE id = 50 FOR UPDATE NOWAIT") == [(50,)]
+        query(first, "ROLLBACK")
+
+
 def test_records_have_the_prepared_text(twins: Twins) -> None:
     for count in (2, 3, 4):
         twins.compare(f"SELECT id AS seen FROM t WHERE id IN ({','.join('?' * count)})", range(count), is_binary=True)

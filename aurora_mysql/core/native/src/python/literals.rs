@@ -52,7 +52,7 @@ pub fn fold_statement<'py>(
     let is_compiled = cache.is_some_and(|cache| cache.0.find_folded(&folded).is_some());
     let (key, sample) = (PyBytes::new(py, &folded.key), decode_sql(py, folded.sample)?);
     let (bound, literals) = (convert(folded.bound)?, convert(&folded.literals)?);
-    let layout = folded.values.as_ref().map(|list| (list.sample_rows, list.sample_width));
+    let layout = folded.values.as_ref().map(|list| (list.sample_rows, list.sample_width, list.column_count));
     (key, sample, bound, literals, runs, layout, folded.has_unusual_spelling, is_compiled).into_pyobject(py).map(Some)
 }
 

@@ -12,7 +12,7 @@ use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{self, CellKind, Field, values_list};
 use crate::value::Value;
 
-type ReadValues = (TextRows, Vec<u8>, (usize, usize), usize);
+type ReadValues = (TextRows, Vec<u8>, (usize, usize, usize), usize);
 
 #[pyclass(frozen)]
 pub struct TextRows(text_rows::TextRows);
@@ -24,7 +24,12 @@ impl TextRows {
         let options = values_list::Options { max_rows: usize::MAX, has_surrogates: true };
         let found = run_contained(py, text.len(), || values_list::read(text, &[], options))?;
         Ok(found.map(|list| {
-            (Self(list.rows), list.sample, (list.sample_rows, list.sample_width), text.len() - list.rest.len())
+            (
+                Self(list.rows),
+                list.sample,
+                (list.sample_rows, list.sample_width, list.column_count),
+                text.len() - list.rest.len(),
+            )
         }))
     }
 

@@ -31,6 +31,7 @@ pub struct ValuesList<'a> {
     pub rows: TextRows,
     pub sample: Vec<u8>,
     pub sample_rows: usize,
+    pub column_count: usize,
     /// The number of literals in the sample, and the values of its placeholders.
     pub sample_width: usize,
     pub sample_bound: Vec<Value<'a>>,
@@ -145,6 +146,8 @@ impl<'a> Reader<'a> {
         loop {
             match text {
                 [b',' | b')', ..] if depth == 0 => return Some(text),
+                // A version comment may hold further values.
+                [b'/', b'*', b'!', ..] => return None,
                 [b'(', ..] => depth += 1,
                 [b')', ..] => depth -= 1,
                 _ => {}
@@ -177,7 +180,16 @@ impl<'a> Reader<'a> {
             sample.push(b')');
         }
         let rows = if sample_rows > 1 { self.pad_rows(sample_width)? } else { self.rows };
-        Some(ValuesList { rows, sample, sample_rows, sample_width, sample_bound, rest, bound: self.shape.bound })
+        Some(ValuesList {
+            rows,
+            column_count: self.columns.len(),
+            sample,
+            sample_rows,
+            sample_width,
+            sample_bound,
+            rest,
+            bound: self.shape.bound,
+        })
     }
 
     /// Returns the rows with a cell for each literal of the sample, and with the choice of each column.

@@ -38,7 +38,7 @@ impl<'a> Writer<'a> {
                 &Source::Input(at) => input.values.get(at).copied(),
                 &Source::Literal(at) => literals.values.get(at).copied(),
                 &Source::Constant(at) => Values(&plan.constants).nth(at),
-                Source::OneOf(..) => unreachable!("choices are not nested"),
+                Source::OneOf(..) => None,
                 Source::Default => Values(&table.initial).nth(position),
                 Source::Computed(expr) => self.evaluate(expr, &plan.programs, literals.values, row)?,
             };

@@ -16,11 +16,13 @@ impl<'a> Input<'a> {
         self.marks.get(at).copied().unwrap_or(Mark::Plain)
     }
 
-    /// Resolves `Source::OneOf`.
+    /// Resolves `Source::OneOf`, unless the row has no valid choice.
     #[inline]
     pub(super) fn choose<'b>(&self, assignment: &'b Assignment) -> &'b Assignment {
         match &assignment.source {
-            Source::OneOf(at, options) => &options[read_id(self.values[*at]) as usize],
+            Source::OneOf(at, options) => {
+                self.values.get(*at).and_then(|&number| options.get(read_id(number) as usize)).unwrap_or(assignment)
+            }
             _ => assignment,
         }
     }
@@ -101,7 +103,7 @@ impl<'a> Writer<'a> {
                     self.assign_default(position, row, event).await?;
                     (None, false)
                 }
-                Source::OneOf(..) => unreachable!("choices are not nested"),
+                Source::OneOf(..) => return Err(Declined::Value.into()),
                 &Source::Literal(at) => (literals.get_plain(at), false),
                 &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
                 Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row)?, expr.is_json),

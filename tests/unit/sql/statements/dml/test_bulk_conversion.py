@@ -133,10 +133,10 @@ def list_statements() -> Iterator[str]:
 
 def test_the_core_converts_like_python(tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
-        patch.setattr(description, "_describe_storage", lambda *_: "Other")
+        patch.setattr(description, "describe_storage", lambda *_: "Other")
         patch.setattr(PlanContext, "uses_row_store", False)
         expected = outcomes_of(tmp_path / "python", list_statements())
     used = treat_writes_as_large(monkeypatch, batch_rows=100)
     for found, wanted in zip(outcomes_of(tmp_path / "core", list_statements()), expected, strict=True):
         assert found == wanted and (found[1] or not found[0].startswith("SELECT"))
-    assert used["insert"] > len(TYPES) + len(SOURCES)
+    assert used["insert"] + used["insert_values"] > len(TYPES) + len(SOURCES)

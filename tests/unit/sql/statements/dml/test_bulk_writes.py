@@ -159,7 +159,7 @@ def test_large_writes_match_small_ones(seed: int, tmp_path: Path, monkeypatch) -
     by_columns = with_session(tmp_path / "columns", partial(run_random_script, seed))
     for rows, columns in zip(by_rows, by_columns, strict=True):
         assert columns == rows
-    assert used["insert"] and used["update"] and used["spill"]
+    assert used["insert_values"] and used["update"] and used["spill"]
 
 
 def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, monkeypatch) -> None:
@@ -179,7 +179,7 @@ def test_new_rows_are_locked_by_their_generated_key(tmp_path: Path, monkeypatch)
         await run(one, TABLES[2])
         await run(one, "BEGIN")
         upsert = "INSERT INTO member (code, n) VALUES ('a', 1), ('b', 2) ON DUPLICATE KEY UPDATE n = "
-        assert (await run(one, upsert + "VALUES(n)")).insert_id == 1 and used["insert"]
+        assert (await run(one, upsert + "VALUES(n)")).insert_id == 1 and used["insert_values"]
         with pytest.raises(MySQLError) as caught:
             await run(other, "INSERT INTO member (id, code) VALUES (2, 'c')")
         assert caught.value.errno == 1205

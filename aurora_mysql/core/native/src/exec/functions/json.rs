@@ -81,6 +81,9 @@ enum Step<'a> {
     Index(usize),
 }
 
+/// Each change copies the document, so Python makes many changes of a large one.
+const MAX_COPIED_BYTES: usize = 256 << 10;
+
 /// The key of a member without its quotes, and the position of its value.
 type Child<'a> = (&'a [u8], Range<usize>);
 
@@ -141,6 +144,10 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         (Function::Elements(element_type), &[document]) => environment.make_text(element_type.convert(document)?)?,
         (Function::Compare, &[left, right]) => Int(compare_scalars(left, right)? as i128),
         (Function::Set, &[document, ref changes @ ..]) => {
+            let size_bytes: usize = texts.iter().map(|text| text.len()).sum();
+            if changes.len() > 2 && size_bytes * (changes.len() / 2) > MAX_COPIED_BYTES {
+                return None;
+            }
             let apply = |document: Vec<u8>, [path, value]: &[&[u8]; 2]| set(&document, path, value);
             environment.make_text(changes.as_chunks().0.iter().try_fold(document.to_vec(), apply)?)?
         }
