@@ -303,6 +303,7 @@ class Transaction:
     is_read_only: bool
     #: 0 without a read view.
     view_lsn: int
+    holds_view: bool
     has_writes: bool
     rows_written: int
     #: The approximate memory of the uncommitted rows that are not on disk.

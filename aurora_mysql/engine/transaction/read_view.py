@@ -22,7 +22,7 @@ from aurora_mysql.errors import mysql_error
 
 def hold_view(tx: Transaction) -> None:
     """Make the remaining plain reads of a statement that runs several queries use one read view."""
-    tx.holds_view = (tx.autocommit and tx.isolation != "READ-UNCOMMITTED") or tx.allows_statement_view
+    tx.handle.holds_view = (tx.autocommit and tx.isolation != "READ-UNCOMMITTED") or tx.allows_statement_view
 
 
 def allow_statement_view(tx: Transaction) -> None:
@@ -35,10 +35,10 @@ def end_statement_view(tx: Transaction) -> list[Snapshot]:
 
     Return its snapshots, which the caller passes to `ReadViews.release` once the result has been read.
     """
-    was_held, tx.allows_statement_view = tx.allows_statement_view and tx.holds_view, False
+    was_held, tx.allows_statement_view = tx.allows_statement_view and tx.handle.holds_view, False
     if not was_held:
         return []
-    tx.holds_view = False
+    tx.handle.holds_view = False
     tx.handle.end_view()
     return tx.engine.read_views.take(tx.id)
 

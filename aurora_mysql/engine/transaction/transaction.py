@@ -33,8 +33,8 @@ class Transaction:
 
     #: True for an XA transaction that will leave its session when it is prepared.
     refuses_temporary_tables = False
-    #: The statement keeps one read view although the transaction has none, and its caller will end that view.
-    holds_view = allows_statement_view = False
+    #: The statement's caller will end a read view that the statement holds.
+    allows_statement_view = False
     #: Whether the statement's calls of DuckDB should take long, and whether one did.
     expects_long = took_long = False
     #: The number of its locks when the transaction last waited to replace them with table locks.
@@ -87,7 +87,7 @@ class Transaction:
     @property
     def keeps_view(self) -> bool:
         """True if plain reads go to one read view: that of the transaction, or one that the statement holds."""
-        return self.holds_view or (not self.autocommit and self.locks_ranges)
+        return self.handle.holds_view or (not self.autocommit and self.locks_ranges)
 
     async def use_table(self, table: Table) -> None:
         """Keep the definition of `table` from changing until the transaction ends.

@@ -32,6 +32,8 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 
 #: A key in the meta of a column node: it reads the value that UPDATE has just assigned to the column.
 READS_NEW_VALUE = "reads_new_value"
+#: A key in the meta of a stored function's call in WHERE: it runs for each row that meets the other conditions.
+TESTS_EACH_ROW = "tests_each_row"
 #: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = "outer_value"
 #: These operations evaluate only some of their operands.
@@ -48,7 +50,7 @@ class StatefulStatement:
 
     Attributes:
         variables: the user variables that change from row to row.
-        has_calls: the values call a stored function with effects, which may change the result of any other.
+        has_calls: the statement calls a stored function with effects, which may change the result of any other.
         is_stateful: tests a syntax tree.
         make_loader: returns the function that runs a subquery, with the values of its outer reads as arguments.
         conditions: the stateful conditions, which the planner has removed from the statement.
@@ -86,6 +88,8 @@ class StatefulStatement:
         self.tables: Sequence[Table] = ()
         #: For a write: MySQL would test its rows in the order in which it changes them.
         self.follows_index = True
+        #: The programs can serve later executions: they depend on no variable's type, and keep no subquery's plan.
+        self.is_reusable = self.has_calls and not self.variables
 
     def break_cycles(self) -> None:
         self.scope = None
@@ -106,7 +110,7 @@ class StatefulStatement:
     def supply(self, node: exp.Expression, columns: Sequence[OutputColumn]) -> Select:
         """Return the row form of a subquery of the block, which runs as a statement of its own."""
         reads = [(part, self.bound[id(part)]) for part in list_nodes(node) if id(part) in self.outer_reads]
-        arguments = tuple(get_row_form(e) for _, e in reads)
+        arguments, self.is_reusable = tuple(get_row_form(e) for _, e in reads), False
         source = SuppliedSource("", self.make_loader(node, reads), len(columns), arguments, self.is_stateful(node))
         items = (tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns))
         return Select(sources=source, items=tuple(items))

@@ -90,6 +90,7 @@ def bind_target_rows(
     for e, column in () if state is None else _bind_stateful(binder, state, scope):
         items.append(e)
         columns.append(column)
+        values += (bind_item(e, column),)
     scope.clause = "where clause"
     conditions = [] if where is None else [binder.bind_condition(where.this, scope)]
     scope.clause = "order clause"
@@ -103,8 +104,11 @@ def bind_target_rows(
     if state is not None:
         limited = replace(reads, limit=bind_count(state.limits.get("limit")))
         state.follows_index = follows_index(queries.planner, scope, limited)
-    binder.state = state  # only DuckDB computes the inputs
-    return _order_rows(queries, query, found, has_values=bool(extra_items or state))
+    binder.state = state
+    rows = _order_rows(queries, query, found, has_values=bool(extra_items or state))
+    if state is not None and state.has_calls:
+        state.input_select = query.reads
+    return rows
 
 
 def select_keys(

@@ -154,7 +154,7 @@ def _try_lower_to_rows(
     has_calls = has_row_calls or context.sleeps or (context.calls and not context.runs_calls_first)
     form: Query | None = query.row_form
     if (state := queries.binder.state) is not None:
-        form = state.input_select if locks is None and not context.calls else None
+        form = None if context.calls else state.input_select
     if has_calls or form is None or context.has_assignment or not plan_ctx.uses_row_store or plan_ctx.single_use:
         return None
     try:

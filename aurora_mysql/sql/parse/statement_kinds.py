@@ -40,7 +40,7 @@ class Trait(Flag):
     #: Functions and triggers refuse it, because it commits or because it returns a result set.
     COMMITS = auto()
     RETURNS_ROWS = auto()
-    #: A stored function that contains its keyword may have side effects.
+    #: A stored function that contains it may have side effects.
     SIDE_EFFECTS = auto()
 
     #: A reader can run it, but the result may differ between instances.
@@ -97,7 +97,7 @@ TABLE = (
     Kind("SELECT, WITH, (", traits=_QUERY | Trait.NATIVE, group="select", counter="Com_select"),
     Kind("TABLE, VALUES", traits=_QUERY, group="select", counter="Com_select"),
     Kind("INSERT", traits=_WRITE | Trait.SIDE_EFFECTS, group="insert"),
-    Kind("REPLACE", traits=_WRITE, group="insert"),
+    Kind("REPLACE", traits=_WRITE | Trait.SIDE_EFFECTS, group="insert"),
     Kind("UPDATE", traits=_WRITE | Trait.SIDE_EFFECTS, group="update"),
     Kind("DELETE", traits=_WRITE | Trait.SIDE_EFFECTS, group="delete"),
     Kind("LOAD", "dml.files.load_data:plan_load_data", _DIRECT_ONLY | _MAY_WRITE, takes_statement=True, group="insert"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
@@ -10,13 +11,27 @@ from aurora_mysql.sql.parse.tokens.statement import Statement
 
 FORBIDDEN_STATEMENTS = list_keywords(Trait.REFUSED_BY_PROGRAMS)
 _COMMIT_STATEMENTS = list_keywords(Trait.COMMITS)
-RESULT_STATEMENTS = list_keywords(Trait.RETURNS_ROWS)
+_RESULT_STATEMENTS = list_keywords(Trait.RETURNS_ROWS)
 
 
 def is_event_definition(tokens: Sequence[str]) -> bool:
     """Return True for a CREATE EVENT or ALTER EVENT that has a body."""
     words = [token.upper() for token in tokens]
     return words[0] in ("CREATE", "ALTER") and "EVENT" in words[1:12] and "DO" in words
+
+
+def find_verb(statement: Statement) -> str:
+    """Return the statement's type, which for a write that starts with WITH is that of the write."""
+    depth, tokens = 0, statement.tokens if statement.type == "WITH" else []
+    for token, following in pairwise(tokens):
+        depth += (token == "(") - (token == ")")
+        if token == ")" and not depth and following.upper() in ("UPDATE", "DELETE"):
+            return following.upper()
+    return statement.type
+
+
+def returns_rows(statement: Statement) -> bool:
+    return find_verb(statement) in _RESULT_STATEMENTS
 
 
 def check_nested_statement(statement: Statement) -> None:

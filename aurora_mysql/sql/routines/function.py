@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from decimal import Decimal
 from functools import lru_cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from aurora_mysql.catalog.model import Catalog, ColumnType, Routine
+from aurora_mysql.catalog.model import Catalog, ColumnType, Routine, View
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -24,7 +23,9 @@ from aurora_mysql.sql.parse.tokens.lexer import Token, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link, get_runner
+from aurora_mysql.sql.routines.embedded_sql import find_verb
 from aurora_mysql.sql.routines.invocation import Invocation
+from aurora_mysql.sql.routines.nodes import Sql
 from aurora_mysql.sql.routines.program import program_context, routine_program, within_statement
 from aurora_mysql.sql.routines.variables import value_converter
 
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
 
 #: Statement types that may have side effects.
 _WRITE_STATEMENTS = list_keywords(Trait.SIDE_EFFECTS)
-_REPLACE_INTO = re.compile(r"(?i)\breplace\s+(?!\()")
 
 
 async def evaluate(
@@ -93,59 +93,56 @@ def _convert_result(kind: ColumnType, text: str, value: Value, ctx: SessionConte
 
 def is_pure(routine: Routine, catalog: Catalog) -> bool:
     """Return True if the function has no side effects and is deterministic within one statement."""
-    return not any(_scan_body(called)[0] for called in _walk_calls(routine, catalog))
-
-
-def _walk_calls(routine: Routine, catalog: Catalog) -> Iterator[Routine]:
-    """Yield the function and each stored function that it calls, directly or not, once."""
-    pending, seen = [routine], {routine}
-    while pending:
-        caller = pending.pop()
-        yield caller
-        for database, name in _scan_body(caller)[1]:
-            callee = catalog.routine(database or caller.database, "FUNCTION", name)
-            if callee is not None and callee not in seen:
-                seen.add(callee)
-                pending.append(callee)
+    return not any(body.has_effects for body in _walk_bodies(routine, catalog))
 
 
 def user_variables_of(routine: Routine, catalog: Catalog) -> set[str]:
     """Return the lower-case names of the user variables that the function, or a function that it calls, mentions."""
-    return {name for called in _walk_calls(routine, catalog) for name in _scan_body(called)[2]}
+    return {name for body in _walk_bodies(routine, catalog) for name in body.variables}
+
+
+class _Body(NamedTuple):
+    """Describes the text of a function or view. `calls` and the other `names` are (database, name) pairs."""
+
+    has_effects: bool
+    calls: frozenset[tuple[str, str]]
+    names: frozenset[tuple[str, str]]
+    variables: frozenset[str]
+
+
+def _walk_bodies(routine: Routine, catalog: Catalog) -> Iterator[_Body]:
+    """Yield the body of the function, and of each stored function and view that it may use, directly or not."""
+    pending: list[Routine | View] = [routine]
+    seen = set(pending)
+    while pending:
+        yield (body := _scan_body(pending.pop()))
+        functions = [catalog.routine(database, "FUNCTION", name) for database, name in body.calls]
+        for used in (*functions, *map(catalog.views.get, body.names)):
+            if used is not None and used not in seen:
+                seen.add(used)
+                pending.append(used)
 
 
 @lru_cache(maxsize=1024)
-def _scan_body(routine: Routine) -> tuple[bool, frozenset[tuple[str, str]], frozenset[str]]:
-    """Return whether the body itself is impure, the (database or '', name) of its calls, and its user variables."""
-    mode = parse_sql_mode(routine.creation.sql_mode)
-    tokens = tokenize(escape_backslashes(routine.body, mode), ansi_quotes=SqlMode.ANSI_QUOTES in mode)
-    callees: set[tuple[str, str]] = set()
-    impure = _REPLACE_INTO.search(routine.body) is not None
+def _scan_body(owner: Routine | View) -> _Body:
+    if isinstance(owner, View):
+        tokens, has_effects = tokenize(owner.definition), False
+    else:
+        mode = parse_sql_mode(owner.creation.sql_mode)
+        tokens = tokenize(escape_backslashes(owner.body, mode), ansi_quotes=SqlMode.ANSI_QUOTES in mode)
+        tasks = (one.task for one in routine_program(owner).flow.instructions)
+        has_effects = any(isinstance(task, Sql) and find_verb(task.statement) in _WRITE_STATEMENTS for task in tasks)
+    calls, names = set[tuple[str, str]](), set[tuple[str, str]]()
     for index, token in enumerate(tokens):
         if token.kind not in ("word", "ident"):
             continue
-        word = token.upper
-        call = _is_op(tokens, index + 1, "(")
-        if token.kind == "word" and not call and word in _WRITE_STATEMENTS and _starts_statement(tokens, index):
-            impure = True
-        if not call:
-            continue
-        if volatility_of(word, not _is_op(tokens, index + 2, ")")) >= Volatility.SESSION_STATE:
-            impure = True
-        database = str(tokens[index - 2].value) if index > 1 and _is_op(tokens, index - 1, ".") else ""
-        callees.add((database, str(token.value)))
+        if is_call := _is_op(tokens, index + 1, "("):
+            has_effects |= volatility_of(token.upper, not _is_op(tokens, index + 2, ")")) >= Volatility.SESSION_STATE
+        database = str(tokens[index - 2].value) if index > 1 and _is_op(tokens, index - 1, ".") else owner.database
+        (calls if is_call else names).add((database, str(token.value)))
     variables = frozenset(str(token.value).lower() for token in tokens if token.kind == "uservar")
-    return impure or bool(variables), frozenset(callees), variables
+    return _Body(has_effects or bool(variables), frozenset(calls), frozenset(names), variables)
 
 
 def _is_op(tokens: Sequence[Token], index: int, text: str) -> bool:
     return index < len(tokens) and tokens[index].kind == "op" and tokens[index].text == text
-
-
-def _starts_statement(tokens: Sequence[Token], index: int) -> bool:
-    """Return True if a statement can start at this token, so that the word is not a column name."""
-    return (
-        index == 0
-        or tokens[index - 1].text == ";"
-        or tokens[index - 1].upper in ("BEGIN", "THEN", "ELSE", "DO", "LOOP", "REPEAT")
-    )

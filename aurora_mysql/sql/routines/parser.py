@@ -13,9 +13,9 @@ from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, split
 from aurora_mysql.sql.routines.embedded_sql import (
     FORBIDDEN_STATEMENTS,
-    RESULT_STATEMENTS,
     check_nested_statement,
     is_event_definition,
+    returns_rows,
     split_into,
 )
 from aurora_mysql.sql.routines.nodes import (
@@ -472,6 +472,6 @@ class BodyParser:
 
     def _sql(self) -> Sql:
         statement, into = self._statement()
-        if self._kind in ("FUNCTION", "TRIGGER") and statement.type in RESULT_STATEMENTS and not into:
+        if self._kind in ("FUNCTION", "TRIGGER") and returns_rows(statement) and not into:
             raise mysql_error(1415, self._kind.lower())
         return Sql(statement, into)

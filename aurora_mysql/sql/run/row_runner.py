@@ -59,7 +59,7 @@ class RowRun:
         self.program, self.attempt, self.execution = program, attempt, attempt.execution
         self.ctx, self.tx, self._stored_tables = attempt.run.ctx, tx, stored_tables
         self._start_lsn, self._warning_count = tx.engine.visible_lsn, len(self.ctx.warnings)
-        self._fetched, self._owns_view, self._held_view = 0, False, tx.holds_view
+        self._fetched, self._owns_view, self._held_view = 0, False, tx.handle.holds_view
         self._undo_effects = _mark_effects(program, attempt.run)
 
     async def advance(self) -> None:
@@ -98,11 +98,11 @@ class RowRun:
 
     def share_view(self) -> None:
         """Make DuckDB's queries read the state that this execution has read, until it is closed."""
-        self.tx.holds_view |= self._owns_view
+        self.tx.handle.holds_view |= self._owns_view
 
     def close(self) -> None:
         if self._owns_view:
-            self._owns_view, self.tx.holds_view = False, self._held_view
+            self._owns_view, self.tx.handle.holds_view = False, self._held_view
             self.tx.handle.end_view()
             self.tx.engine.read_views.release_ended((self.tx.id,))
 

@@ -47,7 +47,9 @@ def divide(
         state.select = rest
         state.add_inputs([*filters, *rest.list_later_expressions()], is_grouped=False)
         reads = replace(block, block=tree.Block(), groups=None, windows=(), order=(), distinct=(), limit=None)
-        return _select_inputs(state, select, reads, Ties.READ_ORDER)
+        query = _select_inputs(state, select, reads, Ties.READ_ORDER)
+        _offer_to_row_executor(state, query, replace(reads, having=()))
+        return query
 
     later = tuple(test for test in block.having if is_stateful(test))
     sorts_first = not block.distinct and not is_stateful(*(term.value for term in order))
@@ -64,9 +66,15 @@ def divide(
     query.having = [e for e, test in zip(select.having, block.having, strict=True) if not is_stateful(test)]
     if sorts_first:
         query.order, query.has_implied_order = select.order, select.has_implied_order
-    if state.has_calls and sorts_first and not (group or block.windows or block.having or state.hidden_items):
-        state.input_select = replace(block, items=tuple(map(bind_item, query.items, query.columns)))
+    if not (block.windows or block.having) and (sorts_first or not group):
+        _offer_to_row_executor(state, query, block if sorts_first else replace(block, order=(), distinct=()))
     return query
+
+
+def _offer_to_row_executor(state: StatefulStatement, query: BoundSelect, block: Select) -> None:
+    """Give the ordinary `query` a row form: `block` with the inputs as its items."""
+    if state.has_calls and not state.hidden_items:
+        state.input_select = replace(block, items=tuple(map(bind_item, query.items, query.columns)))
 
 
 def _select_inputs(state: StatefulStatement, select: BoundSelect, reads: Select, ties: Ties) -> BoundSelect:

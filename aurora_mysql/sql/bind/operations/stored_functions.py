@@ -20,6 +20,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column, to_displayed
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.stateful import TESTS_EACH_ROW
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
 from aurora_mysql.sql.bound_tree.tree import Expr, FunctionSite, PythonCall, PythonFunction, Run
@@ -119,7 +120,8 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
             partial(_call, site, source_text, t.kind), may_wait=True, runs_query=True, stored=site
         )
         values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
-        is_stateful = state is not None and state.has_calls and scope.clause not in _CONDITIONS
+        is_divided = scope.clause not in _CONDITIONS or TESTS_EACH_ROW in called.meta
+        is_stateful = state is not None and state.has_calls and is_divided
         is_volatile = state is not None or not site.is_pure
         e.row_form = PythonCall(t, values, function=function, is_volatile=is_volatile, is_stateful=is_stateful)
     return e

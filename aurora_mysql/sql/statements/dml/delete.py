@@ -54,7 +54,7 @@ class DeletePlan:
     ) -> None:
         self._services, self.query, self._stateful, self.ignore = plan_ctx.services, query, stateful, ignore
         self.columns: list[ResultColumn] | None = None
-        self.cacheable = query.cacheable and stateful is None
+        self.cacheable = query.cacheable and (stateful is None or stateful.is_reusable)
         self.targets = [
             WritePlan(
                 TableWriter(one.table, plan_ctx, builds_rows=False),

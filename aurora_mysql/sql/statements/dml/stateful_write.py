@@ -50,6 +50,7 @@ class StatefulWrite:
         """Compile the bound conditions and values of `state`. The widest target table has `width` columns."""
         self._query, self._inputs_start = query, query.width - len(state.inputs.items)
         self._read_limit, self._follows_index = read_count(state.limits.get("limit")), state.follows_index
+        self.is_reusable = state.is_reusable
         columns: list[Input] = [(state.inputs.source, at) for at in range(len(state.inputs.items))]
         columns += [(state.new_row, at) for at in range(width)]
         literals, planner, zone = range(len(plan_ctx.params)), state.make_planner(), plan_ctx.settings.tzinfo

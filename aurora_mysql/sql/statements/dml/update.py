@@ -94,7 +94,8 @@ class UpdatePlan:
         self._services, self.query, self._stateful, self._mode = plan_ctx.services, query, stateful, mode
         self.by_alias, self.targets = targets, list(targets.values())
         self.columns: list[ResultColumn] | None = None
-        self.cacheable, self.ignore = query.cacheable and stateful is None, self.targets[0].ignore
+        self.cacheable = query.cacheable and (stateful is None or stateful.is_reusable)
+        self.ignore = self.targets[0].ignore
         #: The syntax tree, kept if a large update may be replanned so that DuckDB computes the new values.
         self.statement: exp.Expression | None = None
 

@@ -226,7 +226,8 @@ def plan_stateful(
     runs_queries = any(isinstance(call, PythonFunction) and call.runs_query for call in program.calls)
     is_streamed = not (runs_queries or into or _combines_rows(rest))
     columns = list(map(define_result_column, state.columns))
-    return StatefulPlan(source, program, columns, state.tables, is_streamed, runs_queries, counts_rows, into)
+    cacheable = source.cacheable and state.is_reusable
+    return StatefulPlan(source, program, columns, state.tables, is_streamed, runs_queries, counts_rows, into, cacheable)
 
 
 def _combines_rows(select: Select) -> bool:

@@ -12,6 +12,7 @@ from aurora_mysql.catalog.model import Column, ColumnType, Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -63,6 +64,7 @@ class WhereFilter:
         plan_ctx = make_runtime_context(services, ctx)
         with plan_ctx.planning():
             condition = RowExpression(self._condition.copy(), self._table, plan_ctx)
+        check_required(plan_ctx.catalog, ctx, plan_ctx.needs.collect())
         texts = [column.type.collation is not None for column in self._table.columns]
         stored = [tuple([_to_stored(*pair) for pair in zip(row, texts, strict=True)]) for row in rows]
         # A function that DuckDB computes needs a transaction, but SHOW must not begin one for the session.

@@ -15,6 +15,7 @@ from tests.support.local_server import query, run_local_server
 from tests.support.native_server import count_native, list_waiters, use_core_at_once
 
 AUDIT = "CREATE TRIGGER audit AFTER UPDATE ON items FOR EACH ROW INSERT INTO log (n) VALUES (NEW.n)"
+NOTE = "CREATE FUNCTION note(a INT) RETURNS INT BEGIN INSERT INTO log (n) VALUES (a); RETURN a + 1; END"
 TOUCH = "UPDATE items SET n = n + 1 WHERE id = 1"
 _databases = count()
 
@@ -189,7 +190,7 @@ def test_long_programs_and_statements_keep_their_steps_in_the_core(run, plain_st
 
 def test_functions_run_in_the_row_executor(run):
     run("CREATE FUNCTION amount(wanted INT) RETURNS INT READS SQL DATA RETURN (SELECT n FROM items WHERE id = wanted)")
-    run("CREATE FUNCTION note(a INT) RETURNS INT BEGIN INSERT INTO log (n) VALUES (a); RETURN a + 1; END")
+    run(NOTE)
     assert run.run_natively("SELECT amount(id + 1) FROM items WHERE id >= amount(2) DIV 10") == [[(30,), (None,)]]
     assert run("EXPLAIN SELECT note(1)", "SELECT COUNT(*) FROM log") == [(0,)]
     in_duckdb = run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'")
@@ -246,3 +247,86 @@ def test_an_endless_loop_lets_others_run_and_can_be_killed(run, other, sql, is_w
             other(f"KILL QUERY {run.connection.thread_id()}")
         assert spinning.result() == 1317
     assert run("SELECT COUNT(*) FROM log WHERE n = 0") == [(0,)]
+
+
+@pytest.mark.parametrize("start", [(), ("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN")])
+def test_the_reads_of_a_function_share_one_view(run, other, start):
+    run("""CREATE FUNCTION total() RETURNS INT READS SQL DATA BEGIN DECLARE a, b, c INT;
+        SELECT n INTO a FROM items WHERE id = 1; SELECT n INTO c FROM log WHERE id = 1 FOR UPDATE;
+        SELECT n INTO b FROM items WHERE id = 2; SET @calls = 1; RETURN a + b; END""")
+    run("INSERT INTO log VALUES (1, 1)", *["SELECT total()"] * 3)
+    other("BEGIN", "UPDATE log SET n = 2", "UPDATE items SET n = 15 WHERE id < 3")
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(run, *start, "SELECT total()")
+        wait_for(lambda: list_waiters(run.server), 30, "the lock wait")
+        other("COMMIT")
+        assert waiting.result() == [(30,)]
+    assert other(TOUCH) == [] and run("SELECT total()") == [(31,)]
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        f"DECLARE CONTINUE HANDLER FOR NOT FOUND {TOUCH}; SELECT n INTO k FROM log WHERE id = k",
+        f"WITH unused AS (SELECT 1) {TOUCH}",
+        "SELECT one INTO k FROM touching",
+    ],
+)
+def test_an_indirect_write_of_a_function_happens_once_for_each_call(run, body):
+    run(f"CREATE FUNCTION touch() RETURNS INT BEGIN {TOUCH}; RETURN 1; END")
+    run("CREATE VIEW touching AS SELECT touch() AS one", "CREATE TABLE prices (price DECIMAL(9,2))")
+    run(f"CREATE FUNCTION price(k INT) RETURNS DECIMAL(9,3) BEGIN {body}; RETURN 1.234; END")
+    run("INSERT INTO prices VALUES (price(1)), (price(2)), (price(3))", "SELECT SUM(price(1)) FROM prices")
+    run("SET aurora_memory_plans = OFF", "SELECT price(1) FROM prices")
+    assert run("SELECT n FROM items WHERE id = 1") == [(19,)]
+
+
+def test_the_expressions_of_writes_count_as_work_of_their_program(run):
+    run("""CREATE PROCEDURE churn(k INT) WHILE k > 0 DO
+        UPDATE items SET n = LENGTH(REPLACE(REPEAT(id, 50000), '1', 'bb')) WHERE id = 1; SET k = k - 1; END WHILE""")
+    run.run_natively("CALL churn(1)")
+    before = count_native(run.server)
+    run("CALL churn(200)")
+    assert count_native(run.server) == before
+
+
+def test_the_condition_of_show_needs_privileges(run):
+    run("CREATE FUNCTION one() RETURNS INT NO SQL RETURN 1", "CREATE USER viewer", "GRANT SELECT ON log TO viewer")
+    for condition, errno in ("one() = 1", 1370), ("(SELECT COUNT(*) FROM items) > 0", 1142):
+        run(f"CREATE DEFINER = viewer PROCEDURE show{errno}() SHOW TABLES WHERE {condition}")
+        run(f"GRANT EXECUTE ON PROCEDURE show{errno} TO viewer")
+        assert run.fail(f"CALL show{errno}()") == errno
+        assert len(run(f"SHOW TABLES WHERE {condition}")) == 2
+
+
+@pytest.mark.parametrize(
+    ("sql", "results", "remaining"),
+    [
+        ("UPDATE items SET n = note(n) WHERE id = {}", [], [11, 21, 31]),
+        ("UPDATE items SET n = {0} WHERE id = {0} AND note(n) > 11", [], [10, 2, 3]),
+        ("DELETE FROM items WHERE note(n) <> 21 AND id = {}", [], [20]),
+        ("SELECT id FROM items WHERE id >= {0} AND note(n) > {0} ORDER BY id LIMIT 1", [1, 2, 3], [10, 20, 30]),
+        ("SELECT COUNT(*) FROM items WHERE id = {} AND note(n) > 11", [0, 1, 1], [10, 20, 30]),
+        ("SELECT note(n) FROM items WHERE id = {} FOR UPDATE", [11, 21, 31], [10, 20, 30]),
+        ("SELECT SUM(note(n)) FROM items WHERE id IN ({}, 9)", [11, 21, 31], [10, 20, 30]),
+        ("SELECT note(MAX(n)) FROM items WHERE id IN ({}, 9) GROUP BY n", [11, 21, 31], [10, 20, 30]),
+    ],
+)
+def test_a_function_with_effects_keeps_the_index_and_runs_once_for_each_row(run, sql, results, remaining):
+    run(NOTE)
+    in_duckdb = run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'")
+    assert [value for key in (1, 2, 3) for (value,) in run(sql.format(key))] == results
+    assert run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'") == in_duckdb
+    assert run("SELECT n FROM log") == [(10,), (20,), (30,)]
+    assert [n for (n,) in run("SELECT n FROM items")] == remaining
+
+
+def test_a_lock_wait_repeats_no_effect(run, other):
+    run(NOTE)
+    other("BEGIN", "UPDATE items SET n = 50 WHERE id = 2")
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(run, "UPDATE items SET n = note(n) WHERE id < 3 AND note(id)")
+        wait_for(lambda: list_waiters(run.server), 30, "the lock wait")
+        other("COMMIT")
+        waiting.result()
+    assert run("SELECT n FROM log") == [(1,), (10,), (2,), (50,)]

@@ -132,6 +132,16 @@ impl Transaction {
         self.lock().view_lsn.unwrap_or_default()
     }
 
+    #[getter]
+    fn holds_view(&self) -> bool {
+        self.lock().holds_view
+    }
+
+    #[setter]
+    fn set_holds_view(&self, holds_view: bool) {
+        self.lock().holds_view = holds_view;
+    }
+
     fn open_view(&self) -> Lsn {
         self.lock().open_view(&mut self.core.shared.latch())
     }

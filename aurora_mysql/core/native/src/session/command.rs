@@ -205,6 +205,7 @@ impl Command {
                     complete(writer.delete(input))
                 }?;
             }
+            context.charge(writer.replace_work(0));
             drop(writer);
             (matched, affected_rows) = (matched + progress.matched, affected_rows + progress.affected);
             start_time_us = progress.start_time_us;
@@ -232,6 +233,7 @@ impl Command {
             }
             Ok(())
         })?;
+        context.charge(writer.replace_work(0));
         drop(writer);
         Ok(progress.describe_insert(context.flags.counts_found_rows, count > 1, self.description.warnings, 0))
     }

@@ -214,7 +214,7 @@ impl<'a> Context<'a> {
         } else {
             self.open(&mut transaction, &mut state, table)?
         };
-        if !self.options.is_autocommit && self.options.isolation.locks_gaps() {
+        if transaction.holds_view || (!self.options.is_autocommit && self.options.isolation.locks_gaps()) {
             require(state.allows_views || transaction.view_lsn.is_some(), Declined::InstanceState)?;
             transaction.statement.has_opened_view |= self.caller.is_some() && transaction.view_lsn.is_none();
             snapshot.lsn = transaction.open_view(&mut state);

@@ -98,6 +98,8 @@ pub struct Transaction {
     /// The tables whose definitions the transaction relies on. On the writer it has their metadata locks.
     pub tables: BTreeSet<TableId>,
     pub view_lsn: Option<Lsn>,
+    /// The statement that Python runs keeps one read view, although the transaction would have none.
+    pub holds_view: bool,
     pub savepoints: Vec<Savepoint>,
     statement: StatementLog,
     is_registered: bool,
@@ -117,6 +119,7 @@ impl Transaction {
             allowed_bytes: 0,
             tables,
             view_lsn: None,
+            holds_view: false,
             savepoints,
             statement,
             is_registered: false,

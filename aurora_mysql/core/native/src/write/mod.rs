@@ -213,7 +213,6 @@ impl<'a> Writer<'a> {
     /// Counts a row's work, and lets other sessions run now and then.
     async fn pace(&mut self) -> Outcome {
         self.state.work += ROW_WORK;
-        self.context.charge(ROW_WORK);
         if self.state.work > MAX_WORK {
             self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
             self.context.forget_table_locks();
