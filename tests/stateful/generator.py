@@ -24,7 +24,7 @@ PROFILES: dict[str, dict[str, float]] = {
     "schema": {"write": 10, "read": 1, "setting": 0.3, "alter": 7, "table": 1, "trigger": 0.3, "view": 0.3},
     "sessions": {"write": 12, "read": 3, "locking_read": 3, "transaction": 7, "setting": 0.3, "alter": 0.2},
     "views": {"write": 14, "read": 4, "transaction": 1, "setting": 0.3, "alter": 0.5, "table": 0.3, "view": 2},
-    "programs": {"write": 5, "call": 10, "transaction": 2, "setting": 0.3, "trigger": 0.3},
+    "programs": {"write": 5, "read": 1, "call": 10, "transaction": 2, "setting": 0.3, "trigger": 0.3},
     "partitions": {"write": 10, "partition": 6, "transaction": 1, "alter": 0.5},
     "core": {"write": 12, "read": 4, "locking_read": 1, "transaction": 2, "setting": 0.3},
 }

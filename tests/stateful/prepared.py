@@ -23,7 +23,10 @@ _OPERAND = re.compile(
     r"((?:[=<>,] |\(|BETWEEN )(?:- )?)(NULL|'[^']*'|-?\d{1,9}(?:\.\d+|e\d)?)(?=$|[,)]| (?:AND|OR|WHERE|ORDER|FOR|ON)\b)"
 )
 #: MySQL derives a parameter's type from its place, so one in a function or a select list differs from a literal.
-_KEEPS_LITERALS = re.compile(r"((?<!VALUES)(?<=\w)\([^()]*\)|SELECT .*?(?= FROM |\)|$))")
+#: MySQL 8.0.33 finds no row for ``time_column IN (?, ?)``, although it does with OR, so times in a list stay too.
+_KEEPS_LITERALS = re.compile(
+    r"((?<!VALUES)(?<=\w)\([^()]*\)|SELECT .*?(?= FROM |\)|$)|\bIN \((?!SELECT)[^()]*'-?\d+:\d\d:[^()]*\))"
+)
 
 
 def replace_parameters(sql: str, replace: Callable[[str], str]) -> str:

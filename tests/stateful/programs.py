@@ -25,6 +25,7 @@ _PROCEDURES = ("proc1", "proc2", "proc3")
 _PLAIN_PROCEDURES = ("plain1", "plain2", "plain3")
 _DECLARATIONS = "DECLARE m, n, q INT DEFAULT 2; DECLARE w, z VARCHAR(6) DEFAULT 'a';"
 _FUNCTIONS = ("func1", "func2")
+_NOTED = f"CREATE FUNCTION noted (p INT) RETURNS INT BEGIN INSERT INTO {AUDIT_TABLE} VALUES ('noted', p); RETURN p; END"
 _MAX_DEPTH = 2
 
 
@@ -39,6 +40,8 @@ class Programs:
         self._x.variables = _VARIABLES
         statements = [
             *map(self._create_function, _FUNCTIONS),
+            self._create_reader(),
+            _NOTED,
             *map(self._create_procedure, _PROCEDURES + _PLAIN_PROCEDURES),
         ]
         self._x.variables = {}
@@ -51,14 +54,31 @@ class Programs:
         return x.pick_weighted(
             {
                 f"CALL {x.pick(_PROCEDURES)}({x.pick(('1', '2', '5', '@p', 'NULL'))}, @{x.pick('pq')}, @w)": 5,
-                f"CALL {x.pick(_PLAIN_PROCEDURES)}({x.pick(('1', '2', '-1', 'NULL'))}, 3, 'a')": 8,
+                f"CALL {x.pick(_PLAIN_PROCEDURES)}({x.pick(('1', '2', '-1', 'NULL', 'SIGN(NOW())'))}, 3, 'a')": 8,
                 "SELECT @p, @q, @w": 3,
                 f"SELECT {function}({x.random.randint(1, 5)})": 1,
                 f"SELECT {function}(4) FROM {table.name}": 1,
                 f"INSERT INTO {AUDIT_TABLE} VALUES ('call', {function}(2)), ('call', {function}(4))": 1,
                 f"SET @q = {function}(@p)": 1,
+                f"SELECT reader(2) FROM {table.name} WHERE {x.condition(table)}": 2,
+                "SELECT reader(3)": 1,
+                **dict.fromkeys(self._list_keyed_writes(table), 1),
             }
         )
+
+    def _list_keyed_writes(self, table: Table) -> list[str]:
+        if not table.primary_key:
+            return []
+        key = self._x.primary_key_condition(table)
+        numbers = [one.name for one in table.writable if family_of(one) == "integer"]
+        updates = [f"UPDATE {table.name} SET {name} = noted(3) WHERE {key}" for name in numbers[-1:]]
+        return [*updates, f"DELETE FROM {table.name} WHERE {key} AND noted(2) > 2"]
+
+    def _create_reader(self) -> str:
+        """Return a function without effects. Only such a function lets the core run a query of tables."""
+        table = self._x.pick(self._x.base_tables)
+        body = f"SELECT COUNT(*) INTO m FROM {table.name} WHERE {self._x.condition(table)}; RETURN p + m;"
+        return f"CREATE FUNCTION reader (p INT) RETURNS INT READS SQL DATA BEGIN {_DECLARATIONS} {body} END"
 
     def create_trigger(self, table: Table) -> str:
         """Return a trigger with a compound body. Its effects don't depend on the order of the statement's rows."""

@@ -63,6 +63,16 @@ impl<'a> Writer<'a> {
             }
             if !is_computed {
                 self.assign(assignments, (input, input), row, Event::Insert).await?;
+                // As in MySQL, a default sees generated columns as they are before any default expression.
+                let reads_generated = |&at: &usize| match &table.columns[at].default {
+                    DefaultValue::Computed(expr) => {
+                        expr.columns.iter().any(|&at| table.columns[at].generated.is_some())
+                    }
+                    _ => false,
+                };
+                if rules.omitted.iter().any(reads_generated) {
+                    self.generate(table, row, true).await?;
+                }
             }
         }
         let auto = table.auto_increment.map(|(at, _)| at).filter(|_| !rules.checks_nulls_last);

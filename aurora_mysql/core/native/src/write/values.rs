@@ -170,12 +170,7 @@ impl<'a> Writer<'a> {
                 Some(Value::Null)
             }
             DefaultValue::Missing => None,
-            DefaultValue::Computed(expr) => {
-                if expr.columns.iter().any(|&at| table.columns[at].generated.is_some()) {
-                    self.generate(table, row, true).await?;
-                }
-                self.compute(table, position, expr, row)?
-            }
+            DefaultValue::Computed(expr) => self.compute(table, position, expr, row)?,
         };
         row[position] = match value {
             Some(value) => value,
