@@ -765,7 +765,14 @@ class Execution:
 class Plan:
     """Holds a statement that the core can run by itself. `native/src/session/command.rs` defines the JSON document."""
 
-    def __init__(self, program: Program | None, writes: Sequence[WritePlan], json: str, links: Links) -> None: ...
+    def __init__(
+        self,
+        program: Program | None,
+        writes: Sequence[WritePlan],
+        json: str,
+        links: Links,
+        expressions: Sequence[Program] = (),
+    ) -> None: ...
 
 @final
 class ControlFlow:

@@ -11,10 +11,11 @@ from copy import copy
 from decimal import Decimal
 from typing import NamedTuple
 
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.core import _native
 from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
-from aurora_mysql.sql.context.plan import Plan
+from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.command_output import describe_output
@@ -26,12 +27,14 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.call import enter_procedure, resolve_call
 from aurora_mysql.sql.routines.compiled import Link, build_links, get_runner
 from aurora_mysql.sql.routines.function import link_function
+from aurora_mysql.sql.routines.local_expressions import referenced_names, try_parse_local
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.triggers import check_not_busy
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.dml.delete import DeletePlan
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
+from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
 from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
@@ -91,21 +94,29 @@ def build_command(
 def build_call(
     statement: Statement, services: InstanceServices, ctx: SessionContext, params: Sequence[Value], *, is_binary: bool
 ) -> Command:
-    """Return the command for a CALL whose arguments are literals, which `params` lists."""
+    """Return the command for a CALL with the literals `params`. It depends on those that are part of an expression."""
     routine, arguments = resolve_call(statement, ctx, services.engine.catalog)
     program, numbers = routine_program(routine), {index: number for number, index in enumerate(statement.literals)}
     require(all(parameter.mode == "IN" for parameter in program.parameters), PythonReason.STORED_PROGRAM)
     require(len(numbers) == len(params) and all(type(one) in _LITERAL_KINDS for one in params), PythonReason.DATA_TYPE)
     sources, constants = [], {word: number for number, word in enumerate(CALL_CONSTANTS, len(params))}
     params = [*params, *CALL_CONSTANTS.values()]
-    for source, span, *_ in arguments:
+    ctx, expressions, pinned = _as_in_core(ctx), list[_native.Program](), set[int]()
+    documents = [False] * len(arguments)
+    for at, (source, span, *_) in enumerate(arguments):
         is_negated = source.startswith("- ")
         is_literal = len(span) == 1 + is_negated and span[-1] in numbers
-        require(is_literal or source.upper() in constants, PythonReason.STORED_PROGRAM)
-        sources.append((numbers[span[-1]] if is_literal else constants[source.upper()], is_negated))
-    ctx = _as_in_core(ctx)
+        if is_literal or source.upper() in constants:
+            sources.append((numbers[span[-1]] if is_literal else constants[source.upper()], is_negated))
+            continue
+        require(all(statement.tokens[index] != "?" for index in span), PythonReason.STORED_PROGRAM)
+        compiled = _compile_argument(source, program.parameters[at].type, services, ctx)
+        sources.append((len(params) + len(expressions), False))
+        expressions.append(compiled.program.native)
+        pinned.update(numbers[index] for index in span if index in numbers)
+        documents[at] = compiled.is_json
     with enter_procedure(routine, ctx, services.engine.catalog):
-        links = [Link('{"Call": ""}', [False] * len(arguments), get_runner(services).programs.find(ctx, program))]
+        links = [Link('{"Call": ""}', documents, get_runner(services).programs.find(ctx, program))]
     merges_commits = not services.variables.global_value("log_bin")
     description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
@@ -113,7 +124,20 @@ def build_call(
         "warnings": 0,
         "action": {"Call": {"arguments": sources, "is_binary": is_binary, "merges_commits": merges_commits}},
     }
-    return Command(_native.Plan(None, [], json.dumps(description), build_links(links)), frozenset(), frozenset(), links)
+    native = _native.Plan(None, [], json.dumps(description), build_links(links), expressions)
+    return Command(native, frozenset(pinned), frozenset(), links)
+
+
+def _compile_argument(
+    source: str, target: ColumnType, services: InstanceServices, ctx: SessionContext
+) -> CompiledExpression:
+    """Compile an argument of a client's CALL as `Variables.evaluate` reads it, or raise NotNativeError."""
+    ansi_quotes = ctx.settings.ansi_quotes
+    parsed = try_parse_local(source, ansi_quotes, [None] * len(referenced_names(source, ansi_quotes)), target)
+    compiled = None if parsed is None else try_compile_expression(*parsed, make_runtime_context(services, ctx))
+    if compiled is None or compiled.may_wait or compiled.program.needs_python or compiled.positions:
+        raise NotNativeError(PythonReason.STORED_PROGRAM)
+    return compiled
 
 
 def wrap_program(program: RowProgram) -> _native.Plan:

@@ -217,7 +217,7 @@ class NativeStatements:
             unbound = statement if isinstance(source, str) else source.statement
             call = build_call(unbound, self._services, ctx, params, is_binary=not isinstance(source, str))
             links += call.links
-            template = template._replace(params=(*params, *CALL_CONSTANTS.values()))
+            template = template._replace(params=(*params, *CALL_CONSTANTS.values()), pinned=list(call.pinned))
             return _native.Statement(call.native, tag, template, None, 0), frozenset()
         if cached is None or known.verb == "SET":
             if (name := classify_native(statement)) is None:

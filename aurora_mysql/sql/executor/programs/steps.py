@@ -15,6 +15,7 @@ from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.executor.command_output import ResultFormat, describe_output
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, wrap_program
 from aurora_mysql.sql.executor.planning import Planning
+from aurora_mysql.sql.executor.programs.current_user import inline_in_value, inline_in_write
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
@@ -60,6 +61,7 @@ class StepCompiler:
         self._ctx, self._services = variables.ctx, variables.runner.services
         self.kind: StepKind = "other"
         self.size_bytes = 0
+        self._account = f"{self._ctx.user.user}@{self._ctx.user.host}"
 
     async def compile(self, task: Task | None) -> ProgramStep:
         if isinstance(task, Test):
@@ -93,6 +95,7 @@ class StepCompiler:
     async def _compile_value(self, source: str, target: ColumnType | None) -> tuple[StepPart, bool]:
         """Compile an expression as `Variables.evaluate` reads it. Also return whether its value is a document."""
         variables, ansi_quotes = self._variables, self._ctx.settings.ansi_quotes
+        source = inline_in_value(source, self._account)
         operands = [variables.resolve(name) for name in referenced_names(source, ansi_quotes)]
         if parsed := try_parse_local(source, ansi_quotes, [one[1] if one else None for one in operands], target):
             local = try_compile_expression(*parsed, make_runtime_context(self._services, self._ctx))
@@ -126,7 +129,7 @@ class StepCompiler:
             require(control := _CONTROLS.get(str(classify_native(statement))), PythonReason.STATEMENT_TYPE)
             return _make_step(control)
         require(not any(name.startswith("@") for name in task.into), PythonReason.SESSION_STATE)
-        part, columns, program = await self._plan(statement)
+        part, columns, program = await self._plan(inline_in_write(statement, self._account))
         if task.into or not columns:
             return _make_step(self._describe_into(task.into, columns) if task.into else "Write", part)
         self.kind = "result"

@@ -330,3 +330,26 @@ def test_a_lock_wait_repeats_no_effect(run, other):
         other("COMMIT")
         waiting.result()
     assert run("SELECT n FROM log") == [(1,), (10,), (2,), (50,)]
+
+
+def test_the_core_computes_the_arguments_of_a_call(run):
+    run("CREATE PROCEDURE span(a DATETIME, k INT, b DATETIME, j JSON) SELECT DATEDIFF(a, b), k, j")
+    call = "CALL span(NOW(), {}, NOW() - INTERVAL {} DAY, JSON_ARRAY(1))"
+    assert run.run_natively(call.format(5, 2)) == [[(2, 5, "[1]")], []]
+    assert run.run_natively(call.format(6, 2)) == [[(2, 6, "[1]")], []]
+    assert run(call.format(6, 3)) == [(3, 6, "[1]")]
+    run("CREATE PROCEDURE echo(a DATETIME) SELECT YEAR(a)")
+    run.run_natively("CALL echo(NOW())")
+    assert run("SET timestamp = 1000000000", "CALL echo(NOW())") == [(2001,)]
+
+
+def test_compiled_steps_have_the_current_user_of_their_invocation(run):
+    run("CREATE TABLE edits (author TEXT)", "CREATE TABLE authors (name TEXT)")
+    run("CREATE PROCEDURE sign_name() SQL SECURITY INVOKER INSERT INTO authors VALUES (CURRENT_USER())")
+    for name in "ann", "bob":
+        run(f"CREATE USER {name}", f"GRANT ALL ON {run.database}.* TO {name}")
+        run(f"""CREATE DEFINER = {name} TRIGGER {name} BEFORE INSERT ON edits FOR EACH ROW BEGIN
+            SET NEW.author = CURRENT_USER; CALL sign_name(); END""")
+    run.run_natively("INSERT INTO edits VALUES ('')")
+    assert run("SELECT DISTINCT author FROM edits") == [("bob@%",)]
+    assert run("SELECT AVG(name = 'ann@%'), AVG(name = 'bob@%') FROM authors") == [(0.5, 0.5)]

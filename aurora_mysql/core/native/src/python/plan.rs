@@ -66,12 +66,20 @@ pub struct Plan(pub Arc<Command>);
 #[pymethods]
 impl Plan {
     #[new]
-    fn new(program: Option<&Program>, writes: Vec<Bound<WritePlan>>, json: &str, links: &Links) -> PyResult<Self> {
+    #[pyo3(signature = (program, writes, json, links, expressions = Vec::new()))]
+    fn new(
+        program: Option<&Program>,
+        writes: Vec<Bound<WritePlan>>,
+        json: &str,
+        links: &Links,
+        expressions: Vec<Bound<Program>>,
+    ) -> PyResult<Self> {
         let description = serde_json::from_str(json).map_err(to_value_error)?;
         let writes = writes.iter().map(|plan| plan.get().0.clone()).collect();
         Ok(Self(Arc::new(Command {
             program: program.map(|program| program.0.clone()),
             writes,
+            expressions: expressions.iter().map(|program| program.get().0.clone()).collect(),
             description,
             links: links.0.clone(),
         })))

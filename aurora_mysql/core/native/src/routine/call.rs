@@ -5,6 +5,7 @@
 //! miss states that they could have missed anyway.
 
 use std::cell::Cell;
+use std::sync::Arc;
 
 use bumpalo::Bump;
 
@@ -14,6 +15,7 @@ use super::results::{ResultFormat, ResultWriter};
 use super::run::Session;
 use crate::context::{Attempt, Declined, ResultSets, Written, require};
 use crate::exec::Row;
+use crate::exec::machine::{Execution, Program, State};
 use crate::session::protocol::STATUS_IN_TRANSACTION;
 use crate::transaction::context::Context;
 use crate::value::Value;
@@ -49,6 +51,26 @@ impl Client {
         self.has_committed |= context.options.is_autocommit && !self.is_in_transaction;
         Ok(())
     }
+}
+
+/// Returns the literals of a CALL, followed by the values of its expressions, which share one value of NOW().
+pub fn append_computed<'a>(
+    literals: Row<'a>,
+    expressions: &'a [Arc<Program>],
+    context: &Context,
+    arena: &'a Bump,
+) -> Attempt<Row<'a>> {
+    let values = arena.alloc_slice_fill_copy(literals.len() + expressions.len(), Value::Null);
+    values[..literals.len()].copy_from_slice(literals);
+    let (mut start_time_us, mut work) = (None, 0);
+    for (value, program) in values[literals.len()..].iter_mut().zip(expressions) {
+        let mut state = State::new(program, arena, &[], Vec::new());
+        (state.start_time_us, state.work) = (start_time_us, work);
+        let request = Execution { state: &mut state, flags: context.flags, context: None }.run()?;
+        require(request.is_none(), Declined::Value)?;
+        (*value, start_time_us, work) = (state.get_result()[0][0], state.start_time_us, state.work);
+    }
+    Ok(values)
 }
 
 pub fn list_arguments<'a>(sources: &[(usize, bool)], literals: Row<'a>, arena: &'a Bump) -> Attempt<Row<'a>> {

@@ -14,5 +14,5 @@ mod results;
 mod run;
 pub mod step;
 
-pub use call::{call_procedure, list_arguments};
+pub use call::{append_computed, call_procedure, list_arguments};
 pub use run::Session;

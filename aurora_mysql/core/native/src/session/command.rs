@@ -15,7 +15,7 @@ use crate::exec::machine::{Execution, Program, State};
 use crate::exec::output::Output;
 use crate::panics::contain;
 use crate::routine::links::Links;
-use crate::routine::{call_procedure, list_arguments};
+use crate::routine::{append_computed, call_procedure, list_arguments};
 use crate::transaction::context::Context;
 use crate::value::{Kind, Value};
 use crate::write::description::Plan;
@@ -64,6 +64,8 @@ enum Action {
 pub struct Command {
     pub program: Option<Arc<Program>>,
     pub writes: Vec<Arc<Plan>>,
+    /// The computed arguments of a CALL, which have no inputs. Their values follow its literals.
+    pub expressions: Vec<Arc<Program>>,
     pub description: Description,
     pub links: Arc<Links>,
 }
@@ -141,7 +143,8 @@ impl Command {
         let run = |context: &Context| with_arena(|arena| self.run(context, arena, literals, response, sequence));
         let outcome = if let Action::Call { arguments, is_binary, merges_commits } = &self.description.action {
             with_arena(|arena| {
-                let arguments = list_arguments(arguments, literals, arena)?;
+                let arguments =
+                    list_arguments(arguments, append_computed(literals, &self.expressions, context, arena)?, arena)?;
                 call_procedure(context, &self.links, arguments, *is_binary, *merges_commits, arena)
                     .map(Outcome::Written)
             })
@@ -156,7 +159,11 @@ impl Command {
     }
 
     pub fn calls_python(&self) -> bool {
-        self.program.iter().chain(self.writes.iter().flat_map(|plan| &plan.programs)).any(|one| one.calls_python)
+        self.program
+            .iter()
+            .chain(&self.expressions)
+            .chain(self.writes.iter().flat_map(|plan| &plan.programs))
+            .any(|one| one.calls_python)
     }
 
     fn accepts(&self, literals: &[Value]) -> bool {
