@@ -99,7 +99,7 @@ def test_deadlocks_are_logged_without_values(server, apply, caplog, monkeypatch,
     apply(innodb_print_all_deadlocks=is_on)
     update = "UPDATE t SET n = 987654 WHERE id = {}"
     if thread is None:
-        update = update.replace("UPDATE", "UPDATE /*+ SET_VAR(sql_safe_updates = 0) */")  # the core declines hints
+        update = update.replace("UPDATE", "UPDATE /*+ SET_VAR(sql_safe_updates = 0) */")  # the core declines this hint
     else:
         use_core_at_once(monkeypatch, thread)
     with server.connect() as first, server.connect() as second, ThreadPoolExecutor(1) as pool:

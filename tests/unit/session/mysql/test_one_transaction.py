@@ -11,7 +11,7 @@ import pytest
 from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
 from aurora_mysql.engine import read_views
-from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
+from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES
 from tests.support.cluster import wait_for
 from tests.support.local_server import in_duckdb, query, run_local_server
 from tests.support.native_server import THREADS, count_native, list_waiters, use_core_at_once, wait_until_applied
@@ -43,7 +43,7 @@ def delete(id_):
 
 def in_python(sql):
     """Return the statement as a command that is too large for the core."""
-    return f"{sql} /* {'x' * MAX_CACHED_CHARS} */"
+    return f"{sql} /* {'x' * MAX_NATIVE_BYTES} */"
 
 
 @pytest.fixture(scope="module")
