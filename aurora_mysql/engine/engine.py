@@ -172,6 +172,7 @@ class Engine(EngineState):
         """
         if self.visible_lsn < volume.vdl:
             raise StorageError(f"visible LSN {self.visible_lsn} is behind the volume's VDL {volume.vdl}")
+        self.native.take_back_all()  # their queries take no locks at SERIALIZABLE
         self.auto_increment.reset_checks()
         self.row_store.become_writer()
         self._log = CommitLog(

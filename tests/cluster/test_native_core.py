@@ -7,7 +7,11 @@ import ssl
 from contextlib import closing
 from functools import partial
 
+import pymysql
+import pytest
+
 from tests.support.cluster import Cluster, wait_for
+from tests.support.local_server import query
 from tests.support.transfers import run_transfers
 
 
@@ -28,7 +32,17 @@ def test_native_commits_reach_the_reader_and_survive_an_abort(tmp_path):
 
         # A panic raises this signal.
         receipts, writer = cluster.query("SELECT * FROM d.receipts ORDER BY id"), cluster.writer()
+        survivor, lookup = connect("reader"), f"SELECT id FROM d.receipts WHERE id = {receipts[0][0]}"
+        for sql in ("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", *("BEGIN", lookup, "COMMIT") * 3):
+            query(survivor, sql)
         cluster.kill(writer, signal.SIGABRT)
         wait_for(lambda: cluster.writer() != writer, 60, "the failover")
         cluster.wait_all_available()
         assert cluster.query("SELECT * FROM d.receipts ORDER BY id") == receipts
+
+        # The session's compiled query took no locks while its instance was a reader.
+        with survivor:
+            survivor.begin()
+            query(survivor, lookup)
+            with pytest.raises(pymysql.Error, match="NOWAIT"):
+                cluster.query(f"{lookup} FOR UPDATE NOWAIT")

@@ -23,6 +23,8 @@ from aurora_mysql.sql.result import Ok, Result, ResultSet
 #: `core/native/src/session/state.rs` has the same limit.
 MAX_COMMAND_BYTES = 4096
 _MAX_ROW_BYTES = 16 << 10
+#: Python reads these without asking the core for the session's state, so no reply may change them.
+_FIXED_VARIABLES = ("long_query_time", "sql_log_off", "min_examined_row_limit", READ_CONSISTENCY)
 
 
 def record_statement(handler: ResponseWriter, shared: SharedStatements, payload: bytes, sql: str) -> None:
@@ -58,9 +60,7 @@ class _Recording:
         self._transaction, self._fixed = handler.ctx.transaction, self._get_fixed()
 
     def _get_fixed(self) -> tuple[object, ...]:
-        """Return the variables that Python reads without asking the core for the session's state."""
-        ctx = self._handler.ctx
-        return ctx.long_query_time_s, ctx.variables.get(READ_CONSISTENCY)
+        return tuple(map(self._handler.ctx.get_variable, _FIXED_VARIABLES))
 
     def finish(self, result: Result, tracked: bytes) -> None:
         ctx, state, target = self._handler.ctx, self._state, self._shared.find_state()

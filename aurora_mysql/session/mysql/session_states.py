@@ -54,6 +54,8 @@ class SessionState:
     statements: NativeStatements
     locking_statements: NativeStatements
     may_use_core: bool
+    #: On a reader, no query locks.
+    is_on_writer: bool
     #: The commands that the core replays, each after a value of autocommit.
     replies: set[tuple[bool, bytes]] = field(default_factory=set)
 
@@ -138,5 +140,12 @@ class SessionStates:
         skips_binlog = not get("sql_log_bin", True) and services.variables.global_value("log_bin")
         native = _native.SessionState(options, locking.cache, ctx.variables)
         return SessionState(
-            kind, ctx.user, ctx.variables, native, statements, locking, ctx.has_plain_ids and not skips_binlog
+            kind,
+            ctx.user,
+            ctx.variables,
+            native,
+            statements,
+            locking,
+            ctx.has_plain_ids and not skips_binlog,
+            services.engine.is_writer,
         )

@@ -27,8 +27,10 @@ class SharedStatements:
 
     def find_state(self) -> SessionState | None:
         """Return the session's state, or None if it can share no statements."""
-        handler = self._handler
-        if (self._found is None or not self._found.statements.is_current) and not handler.password_expired:
+        handler, found = self._handler, self._found
+        if found and found.statements.is_current and found.is_on_writer == handler.server.services.engine.is_writer:
+            return found
+        if not handler.password_expired:
             self._found = handler.server.session_states.find(
                 handler.ctx, handler.capabilities, handler.collation_id, handler.connection.max_packet_bytes
             )

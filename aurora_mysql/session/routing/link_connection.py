@@ -124,6 +124,7 @@ class LinkConnection(Connection):
         """Keep a new routed session from inheriting write forwarding's default, which is weaker than GLOBAL."""
         if not self._is_forwarded and self._services.variables.is_read_consistency_implied:
             handler.ctx.set_variables({READ_CONSISTENCY: GLOBAL})
+            handler.shared.forget()
 
     def _open_copy(self, state: Changes, counters: link.Counters, is_forwarded: bool) -> None:
         self.phase = Phase.LOGIN  # no client takes part, so a refusal is not a failed handshake
@@ -268,6 +269,7 @@ class LinkConnection(Connection):
                 self._status[f"Aurora_fwd_writer_{kind}_stmt_duration"] += duration_us
         elif not ctx.variables.get(READ_CONSISTENCY):
             ctx.set_variables({READ_CONSISTENCY: GLOBAL})
+            handler.shared.forget()
         elif payload and payload[0] in (RESET_CONNECTION, CHANGE_USER):
             self._drop_implied_consistency(handler)
         isolation = None if ctx.transaction is None else ctx.transaction.isolation
