@@ -193,6 +193,8 @@ class BlockCompiler:
         compiler = self._compiler
         for expr in exprs:
             while isinstance(expr, tree.Relabel | tree.Cast) and expr not in compiler.planner.dependencies.replaced:
+                if isinstance(expr, tree.Cast) and expr in compiler.fallbacks:
+                    break  # The fallback would evaluate the operands of the inner node again.
                 expr = expr.operands[0]
             if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find(expr):
                 compiler.known[expr] = compiler.compile(expr)

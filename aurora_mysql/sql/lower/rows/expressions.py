@@ -107,7 +107,7 @@ class ExpressionCompiler(ABC):
         fallback, handler, code = self.fallbacks.get(expr), _HANDLERS.get(type(expr)), self.code
         if handler is None:
             raise NeedsDuckDB
-        if fallback is None:
+        if fallback is None or find_origin(expr) in self.known:
             return handler(self, expr)
         result, failure = code.allocate(), code.make_label()
         with self.forgetting(), code.skippable() as end:

@@ -308,6 +308,8 @@ def test_the_condition_of_show_needs_privileges(run):
         ("SELECT id FROM items WHERE id >= {0} AND note(n) > {0} ORDER BY id LIMIT 1", [1, 2, 3], [10, 20, 30]),
         ("SELECT COUNT(*) FROM items WHERE id = {} AND note(n) > 11", [0, 1, 1], [10, 20, 30]),
         ("SELECT note(n) FROM items WHERE id = {} FOR UPDATE", [11, 21, 31], [10, 20, 30]),
+        ("SELECT ROUND(note(n) / 10, 0) r FROM items WHERE id IN ({}, 9) ORDER BY r", [1, 2, 3], [10, 20, 30]),
+        ("SELECT FLOOR(note(n) / 10) FROM items WHERE id = {}", [1, 2, 3], [10, 20, 30]),
         ("SELECT SUM(note(n)) FROM items WHERE id IN ({}, 9)", [11, 21, 31], [10, 20, 30]),
         ("SELECT note(MAX(n)) FROM items WHERE id IN ({}, 9) GROUP BY n", [11, 21, 31], [10, 20, 30]),
     ],
