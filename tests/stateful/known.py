@@ -119,6 +119,12 @@ def _sets_generated_id_to_null(d: Difference) -> object:
     return any(_refused(1048, pattern=rf"DUPLICATE KEY UPDATE.* {name} = NULL")(d) for name in names)
 
 
+def _follows_failed_insert(d: Difference) -> object:
+    """Match an UPDATE that MySQL refuses for an earlier row's NULL. With IGNORE, it reports an unknown error."""
+    is_ignored = _accepted(1105, pattern="^UPDATE IGNORE|^CALL")(d) and _has_run(d, "UPDATE IGNORE")
+    return (is_ignored or _accepted(1048, pattern="^UPDATE")(d)) and _has_run(d, "BEFORE INSERT")
+
+
 def _follows_null_before_trigger(d: Difference) -> object:
     """Match a write after a statement has set a NOT NULL column to NULL in a table with a BEFORE UPDATE trigger."""
     tables = [table for table in d.schema.values() if _has_run(d, f"BEFORE UPDATE ON {table.name} ")]
@@ -159,9 +165,7 @@ KNOWN = (
     Known(
         "default-supplied-by-trigger", lambda d: _accepted(1364, pattern="DEFAULT")(d) and _has_run(d, "BEFORE INSERT")
     ),
-    Known(
-        "null-left-by-failed-insert", lambda d: _accepted(1048, pattern="^UPDATE")(d) and _has_run(d, "BEFORE INSERT")
-    ),
+    Known("null-left-by-failed-insert", _follows_failed_insert),
     Known("null-left-by-failed-update", _follows_null_before_trigger),
     Known("default-before-trigger", _reads_default_in_trigger),
     Known("other-error-numbers", _deserves_several_errors, diverges=False),

@@ -302,6 +302,9 @@ class Runner:
         ours, theirs = self._read_counters()
         for name in ours:
             if ours[name] != theirs[name]:
+                column = next(one for one in self.schema[name].columns.values() if one.auto_increment)
+                if ours[name] > column.max_integer:
+                    raise _Stop(None)  # MySQL's counter stops at the maximum, and one set above it gives 1467.
                 step = Step(0, f"ALTER TABLE {name} AUTO_INCREMENT = {max(ours[name], theirs[name])}")
                 self._transcript.append(step)
                 self._forget_prepared()

@@ -27,6 +27,11 @@ class Column:
     def full_type(self) -> str:
         return self.type + (f" COLLATE {self.collation}" if self.collation else "")
 
+    @property
+    def max_integer(self) -> int:
+        bits = {"tinyint": 8, "smallint": 16, "mediumint": 24, "int": 32}.get(self.type.split()[0], 64)
+        return (1 << (bits - ("unsigned" not in self.type))) - 1
+
 
 @dataclass
 class Index:
