@@ -315,10 +315,10 @@ def test_the_condition_of_show_needs_privileges(run):
     ],
 )
 def test_a_function_with_effects_keeps_the_index_and_runs_once_for_each_row(run, sql, results, remaining):
-    run(NOTE)
-    in_duckdb = run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'")
+    run(NOTE, "SELECT n FROM items WHERE id = 1", "SELECT note(0)", "DELETE FROM log")
+    in_duckdb = run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb_%'")
     assert [value for key in (1, 2, 3) for (value,) in run(sql.format(key))] == results
-    assert run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb%query_form'") == in_duckdb
+    assert run("SHOW GLOBAL STATUS LIKE 'Aurora_duckdb_%'") == in_duckdb
     assert run("SELECT n FROM log") == [(10,), (20,), (30,)]
     assert [n for (n,) in run("SELECT n FROM items")] == remaining
 
