@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from sqlglot import exp
 
@@ -46,6 +46,8 @@ class BindContext:
     recursive: bool = False
     #: Only the row forms are used, so no result column needs the value of a literal.
     is_for_rows_only: bool = False
+    #: Set for a value that is compiled for one execution of a write. It is "shared" by all rows, or is in VALUES.
+    written_value: Literal["shared", "single"] | None = None
     #: The statement runs `calls` before any of its programs, which may therefore read the results.
     runs_calls_first: bool = False
     #: The statement has a set operation.

@@ -60,6 +60,7 @@ def _build_extreme(context: BindContext, e: FunctionCall) -> Expr:
     )
     require(
         is_uniform
+        or (t.kind in ("string", "json") and any(arg.type.kind == "json" for arg in e.args) and not e.is_date_string)
         or all(arg.type.numeric for arg in e.args)
         or {arg.type.kind for arg in e.args} == {"date", "datetime"}
     )

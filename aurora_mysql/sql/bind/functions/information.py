@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from typing import Any
 
@@ -13,7 +13,7 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import to_int
+from aurora_mysql.sql.bind.row_forms.conversions import to_double, to_int
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -51,6 +51,12 @@ def _add_row_call(context: BindContext, e: FunctionCall, run: Callable[..., Awai
     context.stored_calls.append(SessionRowCall(run))
 
 
+def _call_from_row_program(e: FunctionCall, operands: Sequence[Expr], call: Callable[..., Awaitable[Any]]) -> BoundExpr:
+    function = PythonFunction(lambda run, *values: call(None, run.ctx, list(values)), may_wait=True)
+    e.row_form = tree.PythonCall(e.type, tuple(operands), function=function, is_stateful=True)
+    return e
+
+
 async def _store_for_row(_: Any, ctx: SessionContext, values: list[int | None]) -> int | None:
     store_insert_id(ctx, values[0])
     return values[0]
@@ -85,16 +91,19 @@ async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
 
 
 @binds_call("sleep")
-def _bind_sleep(binder: Binder, e: FunctionCall) -> None:
+def _bind_sleep(binder: Binder, e: FunctionCall) -> BoundExpr | None:
+    if binder.context.written_value and e.args[0].type.numeric:
+        return _call_from_row_program(e, [to_double(e.values[0])], _sleep_for_row)
     seconds = e.args[0].constant
     if not e.args[0].is_literal or isinstance(seconds, bytes):
         _add_row_call(binder.context, e, _sleep_for_row)
-        return
+        return None
     if isinstance(seconds, str):
         seconds = string_double(seconds)
     if seconds is None or float(seconds) < 0:
         raise mysql_error(1210, "sleep")
     binder.context.sleeps.append(float(seconds))
+    return None
 
 
 @binds_call(*SESSION_CALLS)
@@ -105,6 +114,8 @@ def _bind_session_call(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     async def run(_: Any, ctx: SessionContext, values: list[Any]) -> Any:
         return await function(ctx, *values)
 
+    if context.written_value:
+        return _call_from_row_program(e, e.values, run)
     if any(one.origin or isinstance(one, BoundSubquery | BoundAggregate | BoundWindow) for one in e.walk()):
         _add_row_call(context, e, run)
         return None

@@ -12,6 +12,7 @@ from sqlglot import exp
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
     call_udf,
     cast,
@@ -138,6 +139,7 @@ def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
         make_shift_opcode(unit, sign),
         value if value.type.kind == "string" else check_date(value),
         amount,
+        fallback=zero_dates.SHIFT,
     )
     if t.kind == "datetime":
         return result
@@ -163,4 +165,6 @@ def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bo
 
 @row_rule("timestampdiff")
 def _build_timestampdiff(_: BindContext, e: FunctionCall) -> Expr:
-    return call(e.type, make_unit_opcode("count", e.keywords[0]), *map(check_date, e.values))
+    return call(
+        e.type, make_unit_opcode("count", e.keywords[0]), *map(check_date, e.values), fallback=zero_dates.TO_NULL
+    )

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import count, repeat
+
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, build_declared, row_rule
 from aurora_mysql.sql.bind.functions.control_flow import forward_argument
@@ -15,8 +17,10 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.scalar.numeric import derive_rounded_type, find_integer_literal, read_constant_integer
+from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.udf.numeric import rand_seed
 
 #: No number has a digit this far from its point.
 _MAX_PLACES = 400
@@ -87,6 +91,11 @@ def _build_log(_: BindContext, e: FunctionCall) -> Expr:
 
 
 @row_rule("rand")
-def _build_rand(_: BindContext, e: FunctionCall) -> Expr:
-    require(not e.args)
-    return tree.Random(e.type)
+def _build_rand(context: BindContext, e: FunctionCall) -> Expr:
+    if not e.args:
+        return tree.Random(e.type)
+    require(context.written_value)  # the position in the sequence belongs to one execution
+    is_sequence = context.written_value == "shared" and not Dependencies().find(e.values[0])
+    positions = count() if is_sequence else repeat(0)
+    function = tree.PythonFunction(lambda _, seed: rand_seed(seed or 0, next(positions)))
+    return tree.PythonCall(e.type, (to_int(e.values[0]),), function=function, is_stateful=True)

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 import datetime as dt
-from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate, encode_zero_date
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
     call_udf,
     cast,
     compute,
+    to_calendar_datetime,
     to_datetime,
+    to_datetime_or_zero,
     to_double,
     to_int,
     to_text,
@@ -24,7 +26,15 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     udf,
     unwrap_json,
 )
-from aurora_mysql.sql.bind.row_forms.dates import check_date, convert, make_shift_opcode, to_local, to_utc
+from aurora_mysql.sql.bind.row_forms.dates import (
+    check_calendar_date,
+    check_date,
+    convert,
+    decode_result,
+    make_shift_opcode,
+    to_local,
+    to_utc,
+)
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -66,9 +76,13 @@ _FORMATS = {
 def _extract(e: FunctionCall, field: str) -> Expr:
     (value,) = e.values
     if field in _TIME_FIELDS:
-        return call(e.type, {"date": field}, value if value.type.temporal else to_time(value))
+        return call(
+            e.type, {"date": field}, value if value.type.temporal else to_time(value), fallback=zero_dates.FIELDS[field]
+        )
     require(field in _DATE_FIELDS)
-    return call(e.type, {"date": _DATE_FIELDS[field]}, check_date(value))
+    if (name := _DATE_FIELDS[field]) in zero_dates.FIELDS:
+        return call(e.type, {"date": name}, check_date(value), fallback=zero_dates.FIELDS[name])
+    return call(e.type, {"date": name}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
 
 
 row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda _, e: _extract(e, e.operation))
@@ -107,7 +121,7 @@ def _build_week(context: BindContext, e: FunctionCall) -> Expr:
     value, *given = e.values
     default = context.settings.default_week_format if name == "week" else 0
     mode = tree.Coalesce(types.INT, (*map(to_int, given), constant(0))) if given else constant(default)
-    return tree.PythonCall(e.type, (to_datetime(value), mode), function=udf(f"my_{name}"))
+    return tree.PythonCall(e.type, (to_calendar_datetime(value), mode), function=udf(f"my_{name}"))
 
 
 def _count_seconds(time: dt.datetime) -> int:
@@ -119,14 +133,17 @@ def _find_day(number: int) -> dt.date | ZeroDate:
     return dt.date.fromordinal(ordinal) if 1 <= ordinal <= dt.date.max.toordinal() else ZERO_DATE
 
 
-row_rule("to_seconds")(lambda _, e: compute(e.type, _count_seconds, to_datetime(e.values[0])))
+row_rule("to_seconds")(lambda _, e: compute(e.type, _count_seconds, to_calendar_datetime(e.values[0])))
 row_rule("from_days")(lambda _, e: compute(e.type, _find_day, to_int(e.values[0])))
 row_rule("get_format")(lambda _, e: constant(e.keywords[0] if e.keywords else None))
 
 
 @row_rule("datediff")
 def _build_datediff(_: BindContext, e: FunctionCall) -> Expr:
-    days = (call(types.INT, {"date": "to_days"}, check_date(value)) for value in e.values)
+    days = (
+        call(types.INT, {"date": "to_days"}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
+        for value in e.values
+    )
     return call(e.type, make_opcode("arithmetic", "subtract", "signed"), *days)
 
 
@@ -160,18 +177,10 @@ def _bind_zero_date(binder: Binder, node: exp.Anonymous, _: Scope) -> BoundExpr:
 @row_rule("str_to_date")
 def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
     parse = udf("my_str_to_date", context.settings.date_rules.bits, warns=True)
-
-    def parse_real_date(run: tree.Run, text: str | None, pattern: str | None) -> Any:
-        if isinstance(result := parse.call(run, text, pattern), str):
-            raise tree.RestartInDuckDB  # a zero date
-        return result
-
-    parsed = tree.PythonCall(
-        types.datetime(6), tuple(map(to_text, e.values)), function=tree.PythonFunction(parse_real_date)
-    )
+    parsed = tree.PythonCall(types.datetime(6), tuple(map(to_text, e.values)), function=decode_result(parse))
     if e.type.kind == "time":
-        return compute(e.type, lambda time: time - dt.datetime.min, parsed)
-    return cast(e.type, parsed, "date") if e.type.kind == "date" else parsed
+        return compute(e.type, lambda time: time - dt.datetime.min, to_datetime(parsed))
+    return cast(e.type, parsed, "date", fallback=zero_dates.TO_DATE) if e.type.kind == "date" else parsed
 
 
 def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
@@ -242,16 +251,20 @@ def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
         binder.context.pin(e.args[1])
 
 
+def _format_date(date: dt.datetime | ZeroDate, pattern: str) -> str | None:
+    return temporal_format.date_format(encode_zero_date(date) if isinstance(date, ZeroDate) else date, pattern)
+
+
 def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Expr:
     pattern, locale = to_text(pattern), context.settings.lc_time_names
     if locale != DEFAULT_LOCALE:
         return call_udf(t, "my_locale_date_format", to_datetime(value), pattern, locale)
-    return call(t, {"date": "format"}, to_datetime(value), pattern, fallback=python(temporal_format.date_format))
+    return call(t, {"date": "format"}, to_datetime_or_zero(value), pattern, fallback=python(_format_date))
 
 
 row_rule("date_format")(lambda context, e: _format(context, e.type, *e.values))
-row_rule("dayname")(lambda context, e: _format(context, e.type, e.values[0], constant("%W")))
-row_rule("monthname")(lambda context, e: _format(context, e.type, e.values[0], constant("%M")))
+row_rule("dayname")(lambda context, e: _format(context, e.type, to_calendar_datetime(e.values[0]), constant("%W")))
+row_rule("monthname")(lambda context, e: _format(context, e.type, to_datetime(e.values[0]), constant("%M")))
 
 
 @binds_syntax("get_format")
@@ -277,7 +290,12 @@ def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
     value: Expr = tree.CurrentTime(types.datetime())
     if e.args:
         value = to_utc(check_date(e.values[0]), context.settings)
-    return call(e.type, make_opcode("date", "to_epoch", e.type.scale), value)
+    return call(
+        e.type,
+        make_opcode("date", "to_epoch", e.type.scale),
+        value,
+        fallback=None if e.type.scale else zero_dates.TO_ZERO,
+    )
 
 
 def _convert_epoch(seconds: float) -> dt.datetime | None:

@@ -10,7 +10,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
+from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare, to_searched
 from aurora_mysql.sql.bind.row_forms.conversions import (
     convert,
     to_condition,
@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_unrounded,
     unwrap_json,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import require, share
+from aurora_mysql.sql.bind.row_forms.nodes import share
 from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
@@ -124,8 +124,8 @@ def bind_case(binder: Binder, node: exp.Case | exp.If, scope: Scope) -> BoundExp
 
 def _make_case(context: BindContext, e: BoundCase) -> Expr:
     if e.has_subject:
-        require(all(side.type.kind != "json" for side in (e.args[0], *e.conditions)))
-        conditions = [compare(context, "=", e.args[0], value, is_listed=True) for value in e.conditions]
+        pairs = (prepare_case(e.args[0], value, to_searched) for value in e.conditions)
+        conditions = [compare(context, "=", *pair, is_listed=True) for pair in pairs]
     else:
         conditions = [to_condition(unwrap_json(get_operand(condition))) for condition in e.conditions]
 

@@ -13,10 +13,13 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.conversions import (
+    call_udf,
     conform,
     to_any_number,
     to_bits,
+    to_bytes,
     to_condition,
+    to_displayed,
     to_double,
     to_number,
     to_unrounded,
@@ -57,6 +60,7 @@ from aurora_mysql.sql.udf.diagnostics import division_by_zero
 _SUMS_AND_PRODUCTS = {"add": "add", "sub": "subtract", "mul": "multiply"}
 _SHIFTS = {"bitwiseleftshift": "shift_left", "bitwiserightshift": "shift_right"}
 _BIT_OPERATORS = {"bitwiseand": "bit_and", "bitwiseor": "bit_or", "bitwisexor": "bit_xor", **_SHIFTS}
+_BIT_SYMBOLS = {"bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^"}
 _OVERFLOWS = {
     kind: failure(1690, name, "expression")
     for kind, name in (("int", "BIGINT"), ("uint", "BIGINT UNSIGNED"), ("double", "DOUBLE"))
@@ -163,6 +167,8 @@ def _bind_integer_division(binder: Binder, node: exp.IntDiv, scope: Scope) -> Bo
 
 
 def _make_integer_division(context: BindContext, e: BoundExpr) -> Expr:
+    if any(value.type.kind == "wide" for value in e.values):
+        return wide_decimals.divide_to_integer(e.type, *map(to_any_number, map(to_displayed, e.values)))
     opcode = make_opcode("arithmetic", "integer_divide", get_signedness(e.type))
     return call(e.type, opcode, *map(to_number, e.values), fallback=_handle_zero_divisor(context, e.type))
 
@@ -210,8 +216,18 @@ def _bind_bit_operator(binder: Binder, node: exp.Expression, scope: Scope) -> Bo
     return binder.add_row_form(BoundExpr(node.key, t, args), _make_bit_operation)
 
 
+def _make_bytes_operation(e: BoundExpr) -> Expr:
+    data = to_bytes(e.values[0])
+    if e.operation == "bitwisenot":
+        return call_udf(e.type, "my_invert_bytes", data)
+    if e.operation in _SHIFTS:
+        return call_udf(e.type, "my_shift_bytes", data, to_bits(e.values[1]), int(e.operation == "bitwiseleftshift"))
+    return call_udf(e.type, "my_combine_bytes", data, to_bytes(e.values[1]), _BIT_SYMBOLS[e.operation])
+
+
 def _make_bit_operation(_: BindContext, e: BoundExpr) -> Expr:
-    require(e.type.kind != "binary")
+    if e.type.kind == "binary":
+        return _make_bytes_operation(e)
     if e.operation == "bitwisenot":
         return call(e.type, {"arithmetic": "bit_xor"}, to_bits(e.values[0]), constant(2**64 - 1))
     return call(e.type, {"arithmetic": _BIT_OPERATORS[e.operation]}, *map(to_bits, e.values))

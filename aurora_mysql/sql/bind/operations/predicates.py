@@ -21,6 +21,7 @@ from aurora_mysql.sql.bind.row_forms.comparisons import (
     compare,
     compare_rows,
     compare_with_list,
+    to_searched,
 )
 from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double
 from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, require, share
@@ -128,14 +129,15 @@ def _collate(e: Typed, name: str) -> Typed:
 
 def _make_between(is_converted: bool, context: BindContext, e: BoundExpr) -> Expr:
     kinds = {"text" if one.type.textual else "number" if one.type.numeric else "other" for one in e.args}
-    if e.args[0].type.kind == "string" and kinds == {"text", "number"}:
+    is_json_number = e.args[0].type.kind == "json" and all(one.type.numeric for one in e.args[1:])
+    if is_json_number or (e.args[0].type.kind == "string" and kinds == {"text", "number"}):
         value, low, high = map(to_double, e.values)
         tests = (tree.Comparison(types.BOOL, pair, operator="<=") for pair in ((low, value), (value, high)))
         return share([value], tree.And(types.BOOL, tuple(tests)))
-    require(not is_converted)
-    limits = (
-        compare(context, operator, e.args[0], e.args[at], is_listed=True) for at, operator in ((1, ">="), (2, "<="))
-    )
+    is_by_text = all(one.type.kind in ("json", "string") and not one.explicit for one in e.args)
+    require(is_by_text or not is_converted)
+    args = list(map(to_searched, e.args)) if is_by_text else e.args
+    limits = (compare(context, operator, args[0], args[at], is_listed=True) for at, operator in ((1, ">="), (2, "<=")))
     return share(e.values[:1], tree.And(types.BOOL, tuple(limits)))
 
 

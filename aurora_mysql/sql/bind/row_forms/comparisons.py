@@ -17,6 +17,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_double,
     to_json,
     to_number,
+    to_text,
     to_time,
     to_unrounded,
     udf,
@@ -97,6 +98,13 @@ def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, 
     else:
         collation = common_collation(a, c, operator, context.settings.collation_connection)
     return tree.Comparison(types.BOOL, operands, operator=operator, collation=collation)
+
+
+def to_searched(e: BoundExpr) -> BoundExpr:
+    """Replace a JSON value with its text, for an operation that doesn't compare JSON values as such."""
+    if e.type.kind != "json":
+        return e
+    return BoundExpr("json_text", types.JSON_TEXT, (e,), row_form=to_text(get_row_form(e)))
 
 
 def _compare_json(operator: str, *operands: Expr) -> Expr:

@@ -12,7 +12,7 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
-from aurora_mysql.sql.bind.row_forms import wide_decimals
+from aurora_mysql.sql.bind.row_forms import wide_decimals, zero_dates
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
@@ -83,7 +83,13 @@ def to_number(value: Expr) -> Expr:
     if t.kind in ("bool", "bit", "float", "null"):
         return relabel(value, {"bool": types.INT, "bit": types.UINT}.get(t.kind, types.DOUBLE))
     if t.temporal:
-        return cast(types.decimal(20, t.scale) if t.scale else types.INT, value, "digits", t.scale)
+        return cast(
+            types.decimal(20, t.scale) if t.scale else types.INT,
+            value,
+            "digits",
+            t.scale,
+            fallback=zero_dates.make_number_fallback(t.scale),
+        )
     if isinstance(value, tree.Constant) and isinstance(value.value, bytes) and len(value.value) <= 8:
         return tree.Constant(types.UINT, value=int.from_bytes(value.value))
     if members := get_members(t):
@@ -163,7 +169,9 @@ def to_text(value: Expr) -> Expr:
         return compute(types.STRING, partial(_format_fixed, scale), value)
     if t.kind == "float":
         return cast(types.STRING, value, "float_text")
-    return cast(types.STRING, to_displayed(value), "text", t.scale if t.temporal else 0)
+    if t.temporal:
+        return cast(types.STRING, value, "text", t.scale, fallback=zero_dates.make_text_fallback(t.scale))
+    return cast(types.STRING, to_displayed(value), "text", 0)
 
 
 def _format_fixed(scale: int, number: float) -> str:
@@ -218,6 +226,22 @@ def to_datetime(value: Expr) -> Expr:
     value = value if value.type.temporal else to_text(unwrap_json(value))
     t = types.datetime(value.type.scale if value.type.temporal else 6)
     return cast(t, value, "datetime", fallback=_make_parser(read_datetime, value))
+
+
+def to_datetime_or_zero(value: Expr) -> Expr:
+    """Convert as `to_datetime` does, but keep a stored zero date."""
+    if value.type.kind in ("date", "datetime"):
+        return cast(types.datetime(value.type.scale), value, "datetime", fallback=zero_dates.TO_DATETIME)
+    return to_datetime(value)
+
+
+def to_calendar_datetime(value: Expr) -> Expr:
+    """Convert as `to_datetime` does, but a zero date to NULL, and a column's invalid string too, with a warning."""
+    if value.type.kind in ("date", "datetime"):
+        return cast(types.datetime(value.type.scale), value, "datetime", fallback=zero_dates.TO_NULL)
+    if value.type.kind == "string" and isinstance(value, tree.ColumnRef):
+        return cast(types.datetime(6), value, "datetime", fallback=udf("my_datetime", warns=True))
+    return to_datetime(value)
 
 
 def to_time(value: Expr) -> Expr:
@@ -286,7 +310,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "binary":
             return to_bytes(value)
         case "datetime":
-            return to_datetime(value)
+            return to_datetime_or_zero(value)
         case "json":
             return to_json(value)
     raise NoRowFormError

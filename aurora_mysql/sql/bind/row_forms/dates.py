@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
+from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.row_forms.conversions import cast, to_datetime, to_double, to_text, to_time, udf, unwrap_json
+from aurora_mysql.sql.bind.row_forms import zero_dates
+from aurora_mysql.sql.bind.row_forms.conversions import (
+    cast,
+    to_calendar_datetime,
+    to_datetime,
+    to_datetime_or_zero,
+    to_double,
+    to_text,
+    to_time,
+    udf,
+    unwrap_json,
+)
 from aurora_mysql.sql.bind.row_forms.nodes import call, make_opcode, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
@@ -41,16 +53,33 @@ def check_date(value: Expr) -> Expr:
     return value if is_literal or value.type.kind in ("date", "datetime", "null") else to_datetime(value)
 
 
+def check_calendar_date(value: Expr) -> Expr:
+    """Convert as `check_date` does, for an operation that is NULL for an invalid date."""
+    return (
+        to_calendar_datetime(value)
+        if value.type.kind == "string" and isinstance(value, tree.ColumnRef)
+        else check_date(value)
+    )
+
+
+def decode_result(parse: tree.PythonFunction) -> tree.PythonFunction:
+    """Wrap a UDF that returns a zero date in DuckDB's encoding."""
+
+    def decode(run: tree.Run, *arguments: Any) -> Any:
+        if not isinstance(result := parse.call(run, *arguments), str):
+            return result
+        if (date := decode_zero_date(result)).year:
+            raise tree.RestartInDuckDB  # its encoding sorts after all real dates
+        return date
+
+    return tree.PythonFunction(decode)
+
+
 def _parse_datetime(context: BindContext, value: Expr) -> Expr:
     """Read a string or a number as CAST does. An invalid one gives NULL and a warning."""
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", context.settings.date_rules.bits, warns=True)
 
-    def parse_real_date(run: tree.Run, given: str | float | None) -> Any:
-        if isinstance(result := parse.call(run, given), str):
-            raise tree.RestartInDuckDB  # a zero date
-        return result
-
-    t, function = types.datetime(6), tree.PythonFunction(parse_real_date)
+    t, function = types.datetime(6), decode_result(parse)
     if value.type.numeric:
         return tree.PythonCall(t, (to_double(value),), function=function)
     return call(t, {"convert": "datetime"}, to_text(unwrap_json(value)), fallback=function)
@@ -61,10 +90,22 @@ def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
     if t.kind != "time" and (value.type.textual or value.type.numeric) and not isinstance(value, tree.DateString):
         value = _parse_datetime(context, value)
     if t.kind == "date":
-        return cast(t, value if value.type.kind in ("date", "datetime") else to_datetime(value), "date")
+        return cast(
+            t,
+            value if value.type.kind in ("date", "datetime") else to_datetime(value),
+            "date",
+            fallback=zero_dates.TO_DATE,
+        )
     rounding = "truncate" if context.settings.date_rules.truncates_fractions else "nearest"
     if t.kind == "datetime":
-        return cast(t, to_datetime(value), "fraction", t.scale, rounding)
+        return cast(
+            t,
+            to_datetime_or_zero(value),
+            "fraction",
+            t.scale,
+            rounding,
+            fallback=zero_dates.make_rounding_fallback(t.scale),
+        )
     fallback = udf("my_round_time" if rounding == "nearest" else "my_truncate_time", t.scale)
     return cast(t, to_time(value), "fraction", t.scale, rounding, fallback=fallback)
 

@@ -36,6 +36,18 @@ def _call_wide(function: Callable[..., str | None], count: int, t: SqlType, *arg
     return _calculate("plus", t.precision - t.scale, t.scale, from_bignum(result))
 
 
+def divide_to_integer(t: SqlType, *operands: Expr) -> Expr:
+    allowed = range(2**64) if t.kind == "uint" else range(-(2**63), 2**63)
+
+    def divide(dividend: Decimal | float, divisor: Decimal | float) -> int:
+        text = find_udf("my_quotient")(str(dividend), str(divisor))
+        if text is None or int(text) not in allowed:
+            raise tree.RestartInDuckDB
+        return int(text)
+
+    return tree.PythonCall(t, operands, function=python(divide))
+
+
 def rescale(value: Expr, t: SqlType) -> Expr:
     return calculate(t, "plus", value)
 

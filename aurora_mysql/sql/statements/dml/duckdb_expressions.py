@@ -13,6 +13,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.parse.parser import literal_text
 from aurora_mysql.sql.result import Value
@@ -40,7 +41,7 @@ async def evaluate_columns(
     expressions: list[exp.Expression] = []
     for node in nodes:
         # RAND(seed) restarts its sequence in each row.
-        if any(inner.expressions or inner.this for inner in node.find_all(exp.Rand)):
+        if any(inner.expressions and call_name(inner) == "rand" for inner in node.find_all(exp.Anonymous)):
             return None
         copy = exp.Paren(this=node.copy())
         for inner in list(copy.walk()):

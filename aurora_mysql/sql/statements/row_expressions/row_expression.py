@@ -20,7 +20,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.column_literals import to_column_literal
 from aurora_mysql.sql.bind.operations.literals import try_literal_bytes
-from aurora_mysql.sql.bound_tree.tree import FunctionSite, RestartInDuckDB
+from aurora_mysql.sql.bound_tree.tree import FunctionSite, RestartInDuckDB, Run
 from aurora_mysql.sql.compiler.queries import bind_statement
 from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
@@ -34,6 +34,7 @@ from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import ResultSet, Value
 from aurora_mysql.sql.statements.row_expressions.batch_evaluation import try_evaluate_batch
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import CompiledExpression, try_compile_expression
+from aurora_mysql.sql.statements.row_expressions.execution_programs import ExecutionPrograms
 from aurora_mysql.sql.statements.select.locking import IS_INSERT_VALUE
 from aurora_mysql.sql.statements.select.planner import plan_select
 
@@ -138,7 +139,20 @@ class RowExpression:
     def _reads_insert_id(self) -> bool:
         return any(str(call.this).upper() == "LAST_INSERT_ID" for call in self.node.find_all(exp.Anonymous))
 
-    async def evaluate(self, row: Row, params: Sequence[Value], ctx: SessionContext, tx: Transaction) -> Value:
+    def begin_execution(self, *, is_shared: bool) -> ExecutionPrograms | None:
+        """Return the `programs` for the rows of one execution, if the expression has no program for all executions."""
+        if self._compiled is not None or self.fast is not None:
+            return None
+        return ExecutionPrograms(self.node, self._table, self._services, is_shared=is_shared)
+
+    async def evaluate(
+        self,
+        row: Row,
+        params: Sequence[Value],
+        ctx: SessionContext,
+        tx: Transaction,
+        programs: ExecutionPrograms | None = None,
+    ) -> Value:
         """Evaluate for `row` and return the value as a client would see it. Raises 1054, 1690 and others."""
         try:
             if self._compiled is not None:
@@ -146,6 +160,8 @@ class RowExpression:
                 value = await compiled.evaluate(row, params, ctx, tx)
             elif self.fast is not None:
                 value = self.fast(row, params, ctx)
+            elif programs is not None:
+                value = await programs.evaluate(row, Run(ctx, tx, params))
             else:
                 raise RestartInDuckDB
         except RestartInDuckDB:
@@ -245,7 +261,7 @@ def _try_read_literal(node: exp.Expression) -> RowFunction | None:
 async def evaluate_all_in_duckdb(
     expressions: Sequence[RowExpression], rows: Sequence[Row], ctx: SessionContext, tx: Transaction
 ) -> list[Sequence[Value]]:
-    """Evaluate parameterless `expressions` in DuckDB for each of `rows`, in order."""
+    """Evaluate parameterless `expressions` for each of `rows`, in order: with one query, or else row by row."""
     first = expressions[0]
     if len(rows) > 1:
         warned, variables = len(ctx.warnings), dict(ctx.user_variables)
@@ -258,7 +274,13 @@ async def evaluate_all_in_duckdb(
         del ctx.warnings[warned:]
         ctx.user_variables.clear()
         ctx.user_variables.update(variables)
-    return [[await expression._evaluate_in_duckdb(row, (), ctx, tx) for expression in expressions] for row in rows]
+    pairs = [(expression, expression.begin_execution(is_shared=True)) for expression in expressions]
+    time_slice, results = TimeSlice(ctx), []
+    for row in rows:
+        if time_slice.is_over():
+            await time_slice.yield_now()
+        results.append([await expression.evaluate(row, (), ctx, tx, programs) for expression, programs in pairs])
+    return results
 
 
 def _build_query(node: exp.Expression, table: Table, row: Sequence[Any], ctx: SessionContext) -> exp.Select:

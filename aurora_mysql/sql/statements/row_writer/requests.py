@@ -30,6 +30,7 @@ from aurora_mysql.sql.lower.rows.attempt import get_max_string_bytes
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.links import StatementLinks
 from aurora_mysql.sql.routines.triggers import check_not_busy
+from aurora_mysql.sql.statements.row_expressions.execution_programs import ExecutionPrograms
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, set_last_insert_id
 from aurora_mysql.sql.statements.row_writer import cascaded_rows, foreign_keys
 from aurora_mysql.sql.statements.row_writer.batched_lookups import MIN_ROWS, BatchedLookups, Images, Level
@@ -54,6 +55,8 @@ MANY_ROWS = 500
 
 #: The number of input values that one operation takes, because encoding them blocks the event loop.
 _VALUES_PER_OPERATION = 10_000
+#: An execution keeps the programs of this many values of VALUES.
+_MAX_KEPT_VALUES = 100
 _EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
 
 
@@ -96,6 +99,7 @@ class RowWriter:
         self._links = (
             StatementLinks(self.writer.services, plan.functions, self.writer.triggers) if has_programs else None
         )
+        self._programs: dict[int, ExecutionPrograms | None] = {}
         self._key_searches: dict[int, RowSearch] = {}
         #: The remaining batches of a row's children, by the depth of the cascade.
         self._children: dict[int, AsyncIterator[Rows]] = {}
@@ -327,8 +331,13 @@ class RowWriter:
         """Return the stored value, whether the core may reuse it for equal values, and whether notes are dropped."""
         assignment, given = self.plan.calls[call], self._inputs[at]
         if isinstance(source := assignment.source, RowExpression):
-            literals = self.params if call < len(self.plan.assignments or ()) else given
-            value = await source.evaluate(row, literals, self.ctx, self.tx)
+            is_shared = call < len(self.plan.assignments or ())
+            if call not in self._programs:
+                self._programs[call] = source.begin_execution(is_shared=is_shared)
+            # With many rows in the plan, each value of VALUES is evaluated only once.
+            is_kept = is_shared or len(self._programs) <= _MAX_KEPT_VALUES
+            programs = self._programs[call] if is_kept else self._programs.pop(call)
+            value = await source.evaluate(row, self.params if is_shared else given, self.ctx, self.tx, programs)
         elif isinstance(source, int):
             value = given[source]
         else:

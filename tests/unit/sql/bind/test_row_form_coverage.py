@@ -44,16 +44,14 @@ _ARGUMENTS = {
     "option": ["'+01:00'"], "format": ["'%Y-%m-%d'", "'%H'"], "schema": ["'{}'"], "xml": ["'<a/>'"], "xpath": ["'a'"],
     "wkt": ["'POINT(1 2)'"],
 }  # fmt: skip
-#: The expressions that need a query. docs/query-insight.md lists them too.
+#: The expressions that no cached program computes. docs/query-insight.md lists those that need a query.
 _QUERIED = (
-    # They have effects, or read more than their arguments.
+    # They have effects, or read more than their arguments. Most are compiled for each execution of a write.
     r"\(SELECT .*|@v := .*|(BENCHMARK|SLEEP|LOAD_FILE|RAND|\w+_LOCKS?|\w*WAIT\w*)\(.*",
     # The values are invalid for the operation, and so give a warning.
     r"j = (dy|dt|tm)|dt = [sbje]|.*INTERVAL d[ty] DAY\)?|CAST\(e AS TIME.*|b REGEXP .*|REGEXP_\w+\(b,.*",
     # MySQL doesn't compare JSON values as such in these.
-    r"j BETWEEN .*|CASE j .*|(FIELD|GREATEST|LEAST|STRCMP)\(j,.*",
-    r"b (&|<<) b|~b",
-    r"w DIV w",
+    r"(FIELD|STRCMP)\(j,.*",
     r"CONV\(bt,.*",
     r"FIELD\((dt|tm),.*",
 )
