@@ -419,6 +419,9 @@ class StatementCache:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
 
+def fold_runs(sql: str, values: tuple[Any, ...] | None) -> tuple[Any, ...] | None:
+    """Return the fields of `FoldedRuns`. A prepared statement has `values`."""
+
 def fold_statement(
     sql: bytes, execution: tuple[bytes, bytes] | None, cache: StatementCache | None
 ) -> tuple[Any, ...] | None:

@@ -126,6 +126,19 @@ class Folded(NamedTuple):
     is_compiled: bool
 
 
+class FoldedRuns(NamedTuple):
+    """A sample as in `Folded`, with the `packed` units of each of its runs."""
+
+    sample: str
+    bound: list[Any]
+    literals: list[Any]
+    runs: list[list[int]]
+    packed: list[bytes]
+    #: The sample's literals for which some unit has another value, and one of another size.
+    varying: set[int]
+    varying_in_size: set[int]
+
+
 class NativeRecord(NamedTuple):
     """One execution. `source` is the text of a query, or the parameters of a prepared statement."""
 

@@ -36,11 +36,12 @@ from aurora_mysql.sql.executor.caches.text_cache import (
     nulls_of,
 )
 from aurora_mysql.sql.executor.command_output import ResultFormat
+from aurora_mysql.sql.executor.folded_writes import try_read_sample
 from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
 from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
-from aurora_mysql.sql.executor.prepared_plans import bind_any, record_source, use_database_of
+from aurora_mysql.sql.executor.prepared_plans import bind_execution, record_source, use_database_of
 from aurora_mysql.sql.executor.programs.cache import ProgramCache
 from aurora_mysql.sql.executor.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.executor.session_operations import SessionOperations
@@ -50,7 +51,6 @@ from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.parse.bound_values import bind, convert_numbers, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, literal_texts, name_result_columns
 from aurora_mysql.sql.parse.grammar.statements import check_parameters
-from aurora_mysql.sql.parse.insert_rows import try_read_rows
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
@@ -91,11 +91,11 @@ class Executor(SessionOperations):
 
     async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
         """Yield one result per statement in `sql`."""
-        long, mode = len(sql) > LONG_SQL_THRESHOLD, ctx.settings.sql_mode
+        long = len(sql) > LONG_SQL_THRESHOLD
         if len(sql) > LONGEST_CHARS and cut(sql) is None:
-            insert = await asyncio.to_thread(try_read_rows, sql, mode) if long else try_read_rows(sql, mode)
-            if insert is not None:
-                yield await self.run(ctx, insert)
+            sample = await try_read_sample(sql, ctx.settings, in_thread=long)
+            if sample is not None:
+                yield await self.run(ctx, sample)
                 return
         statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
         if not statements:
@@ -437,7 +437,7 @@ class Executor(SessionOperations):
         params = convert_numbers(params, prepared.numeric_placeholders)
         kinds = list_value_kinds(params)
         if kinds is None or (prepared.statement.hints and read_hints(prepared.statement).changes_session):
-            return await self.run(ctx, await bind_any(self.planning, ctx, prepared.statement, params))
+            return await self.run(ctx, await bind_execution(self.planning, ctx, prepared, params))
         environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
         entry = self._text_cache.get(
             self._text_cache.refine(prepared.make_key(kinds), environment, values), environment
@@ -445,7 +445,7 @@ class Executor(SessionOperations):
         if entry is not None:
             work = self._run_cached(ctx, entry, entry.bind(values), lambda: bind(prepared.statement, params))
             return await self._run_tracked(ctx, entry.verb, entry.counter, prepared.sql, work, entry.hints)
-        statement = await bind_any(self.planning, ctx, prepared.statement, params)
+        statement = await bind_execution(self.planning, ctx, prepared, params)
         result = await self.run(ctx, statement)
         # The statement, or a function that it called, may have changed what a plan depends on.
         if self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:

@@ -1,7 +1,7 @@
 """Compiles the samples of folded statements, which serve any number of rows, list items or branches.
 
-`core/native/src/folding/` folds a command if no statement is compiled for its exact text. The plan of a sample with
-repetitions never runs in Python, which plans the whole statement if the core declines it.
+`core/native/src/folding/` folds a command if no statement is compiled for its exact text. If the core declines it,
+the event loop runs a long write with the same plan (see `folded_writes.py`), and plans any other statement as a whole.
 """
 
 from __future__ import annotations

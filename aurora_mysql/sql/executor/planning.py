@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 from functools import partial
 from typing import Any
 
@@ -18,6 +18,7 @@ from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache
+from aurora_mysql.sql.executor.folded_writes import try_pack_params
 from aurora_mysql.sql.executor.list_padding import ListPadding
 from aurora_mysql.sql.executor.long_views import find_long_views
 from aurora_mysql.sql.executor.planning_threads import PlanningThreads
@@ -28,7 +29,7 @@ from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
+from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, Units
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.dispatch.planners import plan_text
 from aurora_mysql.sql.statements.dispatch.statements import plan_parameterized
@@ -116,12 +117,33 @@ class Planning:
 
         As in MySQL, a string for a placeholder in a numeric context counts as a number.
         """
+        if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
+            return planned
         cached, params = await self._plan_any_form(ctx, statement)
         if cached.numeric_placeholders:
             statement.numeric_placeholders |= cached.numeric_placeholders
             if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
                 return await self._plan_any_form(ctx, converted)
         return cached, params
+
+    async def _plan_or_unfold(
+        self, ctx: SessionContext, sample: Statement, units: Units
+    ) -> tuple[CachedPlan, Sequence[Value]] | None:
+        """Return the plan of a folded write for its first attempt. Otherwise turn `sample` into the whole statement."""
+        folded, units.folded, warning_count = units.folded, None, len(ctx.warnings)
+        if folded is not None:
+            try:
+                cached, params = await self._plan_any(ctx, sample, ())
+                if (packed := try_pack_params(cached, params, folded)) is not None:
+                    return cached, packed
+            except MySQLError:
+                if ctx.kill_query:
+                    raise  # for other errors, plan the original statement to get the right message
+            del ctx.warnings[warning_count:]
+        whole = await self._threads.run(ctx, LONG_SQL_THRESHOLD, units.read_whole)
+        for field in fields(whole):
+            setattr(sample, field.name, getattr(whole, field.name))
+        return None
 
     async def _plan_any_form(self, ctx: SessionContext, statement: Statement) -> tuple[CachedPlan, Sequence[Value]]:
         if statement.type in ("INSERT", "REPLACE") and (statement.rows is not None or not statement.sample):

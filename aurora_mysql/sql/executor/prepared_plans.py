@@ -14,8 +14,9 @@ from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, nulls_of
 from aurora_mysql.sql.executor.folded_statements import try_make_probe
+from aurora_mysql.sql.executor.folded_writes import try_bind_sample
 from aurora_mysql.sql.executor.hints import read_hints
-from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, Planning, should_bind_in_thread
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning, should_bind_in_thread
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
@@ -109,10 +110,21 @@ async def bind_any(planning: Planning, ctx: SessionContext, statement: Statement
     return bind(statement, params)
 
 
+async def bind_execution(
+    planning: Planning, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]
+) -> Statement:
+    """Return the statement to run, which is a sample for a write with long lists."""
+    may_fold = len(params) > TOKEN_THRESHOLD and prepared.source.sql_mode == ctx.settings.sql_mode_text
+    sample = try_bind_sample(prepared.statement, params, ctx.settings) if may_fold else None
+    return sample or await bind_any(planning, ctx, prepared.statement, params)
+
+
 async def try_make_entry(
     planning: Planning, ctx: SessionContext, prepared: Prepared, bound: Statement, params: Sequence[Value]
 ) -> KnownStatement | None:
     """Return the text cache entry that serves all parameters of the same kinds, or None if there can't be one."""
+    if bound.units is not None:
+        return None
     counter, shape = counter_of(bound.type), make_shape(bound.type, prepared.source)
     if is_transaction_control(bound):
         return KnownStatement(None, bound.type, counter, bound, shape=shape)

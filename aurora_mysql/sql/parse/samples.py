@@ -12,6 +12,7 @@ from typing import NamedTuple
 from sqlglot import exp
 
 from aurora_mysql.errors import unsupported
+from aurora_mysql.sql.result import Value
 
 #: The meta key of the root that has its `Sample`.
 SAMPLE = "sample"
@@ -51,6 +52,10 @@ class Sample(NamedTuple):
     row_literals: int = 0
     column_count: int = 0
     repetitions: tuple[Repetition, ...] = ()
+
+
+class PackedParams(list[Value]):
+    """The literals of a sample, with the units of each `Repetition` at its start. Only a row program can read them."""
 
 
 def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:

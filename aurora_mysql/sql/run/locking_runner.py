@@ -16,7 +16,7 @@ from aurora_mysql.engine.transaction.locking import (
     wait_for_lock,
 )
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -24,6 +24,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
+from aurora_mysql.sql.parse.samples import PackedParams
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import list_literals, open_for_program
 from aurora_mysql.sql.run.supplied_rows import supply_rows
@@ -48,6 +49,7 @@ async def read_with_locks(
 
     Raises:
         MySQLError: 1205, 1213, 1317, 3572, 1792, 1836, and the errors of the query.
+        StalePlanError: the plan is that of a sample, and DuckDB needs that of the whole statement.
     """
     locks = {source: lock for source, lock in plan.locks.items() if lock.mode is not None}
     for source, lock in locks.items():
@@ -56,6 +58,8 @@ async def read_with_locks(
     runner = _Runner(services, Run(ctx, tx, params), tx)
     if (found := await runner.try_run(plan.program, only_locks=False)) is not None:
         return found
+    if isinstance(params, PackedParams):
+        raise StalePlanError
     if not tx.engine.is_writer or not locks or any(lock.on_conflict == "Skip" for lock in locks.values()):
         return None
     if not tx.locks_ranges:

@@ -1,6 +1,7 @@
 //! Splits a statement into its plan cache key and its literals.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use bumpalo::Bump;
 use pyo3::exceptions::PyUnicodeEncodeError;
@@ -8,13 +9,14 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyString, PyTuple};
 
-use super::convert::to_object;
+use super::convert::{encode_row, to_object};
 use super::quarantine::contain;
 use super::statement::StatementCache;
 use crate::folding::fold;
+use crate::literal_kinds::measure;
 use crate::literals::{KIND_MARK, Query};
 use crate::session::protocol::read_parameters;
-use crate::value::Value;
+use crate::value::{Value, Values};
 
 type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 
@@ -54,6 +56,29 @@ pub fn fold_statement<'py>(
     let (bound, literals) = (convert(folded.bound)?, convert(&folded.literals)?);
     let layout = folded.values.as_ref().map(|list| (list.sample_rows, list.sample_width, list.column_count));
     (key, sample, bound, literals, runs, layout, folded.has_unusual_spelling, is_compiled).into_pyobject(py).map(Some)
+}
+
+/// Returns the fields of `FoldedRuns` in `core/types.py`. A prepared statement has `values`.
+#[pyfunction]
+pub fn fold_runs<'py>(
+    py: Python<'py>,
+    sql: &str,
+    values: Option<Bound<'py, PyTuple>>,
+) -> PyResult<Option<Bound<'py, PyTuple>>> {
+    let (row, arena) = (values.as_ref().map(encode_row).transpose()?, Bump::new());
+    let bound: Option<Vec<_>> = row.as_ref().map(|row| Values(row).collect());
+    let Some(folded) = contain(py, || fold(sql.as_bytes(), bound.as_deref(), &arena))? else { return Ok(None) };
+    let (mut varying, mut varying_in_size) = (BTreeSet::new(), BTreeSet::new());
+    for (at, value) in folded.runs.iter().flat_map(|run| run.list_literals()) {
+        varying.extend((!folded.literals[at].is_identical(&value)).then_some(at));
+        varying_in_size.extend((measure(folded.literals[at]) != measure(value)).then_some(at));
+    }
+    let convert = |values: &[Value]| values.iter().map(|&value| to_object(py, value)).collect::<PyResult<Vec<_>>>();
+    let (runs, packed): (Vec<_>, Vec<_>) =
+        folded.runs.iter().map(|run| (&run.starts, PyBytes::new(py, &run.pack()))).unzip();
+    let (sample, bound, literals) =
+        (decode_sql(py, folded.sample)?, convert(folded.bound)?, convert(&folded.literals)?);
+    (sample, bound, literals, runs, packed, varying, varying_in_size).into_pyobject(py).map(Some)
 }
 
 /// Returns a text with the client's invalid bytes in place of their surrogates, unless they would then be valid UTF-8.
