@@ -14,7 +14,7 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor import executor, planning
+from aurora_mysql.sql.executor import executor, folded_writes, planning
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.statements.dml import scanned_insert
@@ -112,7 +112,7 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
 @pytest.fixture
 def by_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(planning, "try_read_token_rows", lambda _: None)
-    monkeypatch.setattr(executor, "try_read_rows", lambda *_: None)
+    monkeypatch.setattr(folded_writes, "try_read_rows", lambda *_: None)
 
 
 @pytest.fixture
