@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster
 
 ERRORS = (mysql.connector.Error, psycopg.Error)
 #: After this many executions, a thread of the core serves the session.
-WARM = 20
+WARM = 40
 REFUSAL = r"this statement has crashed an instance, and is refused for \d+ seconds"
 ids = itertools.count(1)
 
