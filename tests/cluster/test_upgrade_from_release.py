@@ -5,7 +5,9 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from contextlib import closing
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
 from pathlib import Path
 
 import pymysql
@@ -19,7 +21,7 @@ from aurora_mysql.storage.checkpoints.retention import Retention
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
 from tests.support.block_files import ModelFile
 from tests.support.checkpoints import publish_file
-from tests.support.cluster import PASSWORD, Cluster
+from tests.support.cluster import PASSWORD, Cluster, wait_for
 from tests.support.installation import LAST_RELEASE, THIRD_RELEASE, install
 from tests.support.skips import needs_programs
 from tests.support.upgrade_load import UpgradeLoad, run
@@ -90,6 +92,44 @@ def test_no_commit_is_lost_and_sessions_survive(tmp_path: Path, installed_releas
         with cluster.connect(autocommit=True) as session:
             load.check_rows(session)
         cluster.assert_clean_logs()
+
+
+@needs_programs("git")
+@pytest.mark.parametrize("kills_all", [False, True], ids=["writer", "all"])
+def test_no_commit_is_lost_by_a_kill_during_the_upgrade(tmp_path, installed_release, working_tree, kills_all):
+    site, acknowledged = tmp_path / "site", []
+    install(installed_release, site)
+
+    def insert_until_killed():
+        with suppress(pymysql.OperationalError), cluster.connect(autocommit=True, read_timeout=90) as session:
+            while key := uuid.uuid4().hex:
+                run(session, f"INSERT INTO d.t VALUES ('{key}')")
+                acknowledged.append((key,))
+
+    def start_clients():
+        wanted, clients = len(acknowledged) + 300, [pool.submit(insert_until_killed) for _ in range(3)]
+        wait_for(lambda: len(acknowledged) > wanted, 60, "commits")
+        return clients
+
+    with ThreadPoolExecutor(8) as pool, closing(Cluster(tmp_path, readers=1, code=site)) as cluster:
+        cluster.start(timeout_s=120)
+        cluster.query("CREATE DATABASE d")
+        cluster.query("CREATE TABLE d.t (k CHAR(32) PRIMARY KEY)")
+        cluster.wait_all_available()
+        old_reader = cluster.pids()["instance-2"]
+        install(working_tree, site)
+        clients, upgrade = start_clients(), pool.submit(cluster.cli, "upgrade", timeout_s=240)
+        wait_for(lambda: cluster.pids().get("instance-2") not in (None, old_reader), 120, "the upgraded reader")
+        if not kills_all:
+            cluster.kill("instance-1")
+            upgrade.result()
+            cluster.wait_all_available(120)
+            clients += start_clients()
+        cluster.kill_everything()
+        for client in clients:
+            client.result()
+        cluster.start(timeout_s=120)
+        assert set(cluster.query("SELECT k FROM d.t")) >= set(acknowledged)
 
 
 @needs_programs("git")
