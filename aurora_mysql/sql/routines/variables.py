@@ -70,7 +70,7 @@ def _converter(name: str, kind: ColumnType, strict: bool, dates: DateRules, zone
 
 
 class Variables:
-    """The variables that one instruction sees. Outside a stored program there is no frame, and so there are none."""
+    """Gives an instruction access to the variables in its scope. Outside a stored program, that scope is empty."""
 
     def __init__(
         self,

@@ -43,7 +43,7 @@ pub enum Function {
     Returned(Target),
     /// Returns an integer, for the search of an index.
     Integer,
-    /// Takes paths and values in turn. It changes values that exist, and adds members to objects.
+    /// The arguments are pairs of a path and a value. Each pair replaces a value, or adds a member to an object.
     Set,
     Array,
     /// Takes quoted keys and values in turn.
