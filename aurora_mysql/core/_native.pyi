@@ -419,8 +419,11 @@ class StatementCache:
         """Use `statement` for the folded statements with this key whose literals its template accepts."""
     def clear(self) -> None: ...
 
-def fold_runs(sql: str, values: tuple[Any, ...] | None) -> tuple[Any, ...] | None:
-    """Return the fields of `FoldedRuns`. A prepared statement has `values`."""
+def fold_long_statement(sql: bytes, values: tuple[Any, ...] | None, max_byte: int) -> tuple[Any, ...] | None:
+    """Return the fields of `LongStatement`, unless a string has a larger byte. A prepared statement has `values`."""
+
+def read_plain_parameters(body: bytes, types: bytes) -> list[Any] | None:
+    """Return the values in the bytes after the id of a COM_STMT_EXECUTE, unless some are unusual or malformed."""
 
 def fold_statement(
     sql: bytes, execution: tuple[bytes, bytes] | None, cache: StatementCache | None
@@ -755,6 +758,9 @@ class Execution:
         """Add normalized keys and their rows to those of the locking search that has asked for them."""
 
     def set_work_limit(self, max_work: int | None) -> None: ...
+    def allow_list_work(self, list_work: int) -> None:
+        """Raise the limits for `LongStatement.list_work`. Call this after `start_budget`."""
+
     def start_trace(self) -> None: ...
     def read_trace(self) -> tuple[list[int], list[tuple[int, int, int, int, list[int], bool]]]:
         """Return the labels of the candidates that have run, the most recent last, and each cursor's `LoopTrace`."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Literal, NamedTuple
 
-from aurora_mysql.core._native import Plan, Routine, StatementCache, Transaction
+from aurora_mysql.core._native import Plan, Routine, StatementCache, TextRows, Transaction
 
 _Row = tuple[Any, ...]
 
@@ -126,17 +126,21 @@ class Folded(NamedTuple):
     is_compiled: bool
 
 
-class FoldedRuns(NamedTuple):
+class LongStatement(NamedTuple):
     """A sample as in `Folded`, with the `packed` units of each of its runs."""
 
     sample: str
-    bound: list[Any]
-    literals: list[Any]
+    bound: _Row
+    literals: _Row
     runs: list[list[int]]
     packed: list[bytes]
     #: The sample's literals for which some unit has another value, and one of another size.
     varying: set[int]
     varying_in_size: set[int]
+    #: The work that the units would cause for DuckDB, in the row executor's measure.
+    list_work: int
+    #: The rows of an INSERT, and their `Folded.values`.
+    rows: tuple[TextRows, tuple[int, int, int]] | None
 
 
 class NativeRecord(NamedTuple):

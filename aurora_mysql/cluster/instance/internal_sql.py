@@ -59,8 +59,8 @@ async def run_internal_sql(
 async def _execute(executor: Executor, ctx: SessionContext, sql: str, params: Sequence[Value]) -> AsyncIterator[Result]:
     if params:
         prepared = await executor.prepare(ctx, ctx.make_source(sql))
-        if prepared.statement.param_count != len(params):
-            raise ControlError(f"the statement has {prepared.statement.param_count} parameters, not {len(params)}")
+        if prepared.param_count != len(params):
+            raise ControlError(f"the statement has {prepared.param_count} parameters, not {len(params)}")
         results = executor.call_prepared(ctx, prepared, params)
         if results is None:
             yield await executor.execute_prepared(ctx, prepared, params)

@@ -27,7 +27,7 @@ from aurora_mysql.sql.result import Value
 #: The positions of the flags and of the parameters in COM_STMT_EXECUTE.
 _FLAGS_OFFSET, PARAMETERS_OFFSET = 5, 10
 #: With more parameters, the folded statement is looked for first, because that creates no object for each.
-_MANY_PARAMETERS = 100
+MANY_PARAMETERS = 100
 #: These reasons say only that a command has no entry in the text cache.
 _UNCACHED = (PythonReason.NOT_CACHED, PythonReason.TEXT, PythonReason.TOO_LARGE, PythonReason.PARAMETER)
 
@@ -58,7 +58,7 @@ class NativeLookup:
     ) -> _native.PreparedText | PythonReason:
         """Return what serves a COM_STMT_EXECUTE, or why nothing does."""
         self._forget()
-        prepared, sql, is_long = statement.prepared, statement.sql, len(types) > _MANY_PARAMETERS
+        prepared, sql, is_long = statement.prepared, statement.sql, len(types) > MANY_PARAMETERS
         may_fold = prepared.source.sql_mode == self._handler.ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
 
         def has_folded() -> bool:
@@ -121,7 +121,7 @@ class NativeLookup:
     def _find_exact_prepared(
         self, native: NativeStatements, payload: bytes, prepared: Prepared, types: tuple[int, ...]
     ) -> PythonReason | None:
-        if len(payload) > MAX_CACHED_CHARS:
+        if len(payload) > MAX_CACHED_CHARS or prepared.is_sample:
             return PythonReason.TOO_LARGE
         try:
             values: Sequence[Value] = ()

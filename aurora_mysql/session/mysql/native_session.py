@@ -144,7 +144,7 @@ class NativeSession:
             or (native := self._find_statements()) is None
         ):
             return self.decline(PythonReason.SESSION_STATE)
-        packed = _read_types(payload, statement)
+        packed = read_types(payload, statement)
         if packed is None or len(packed) != 2 * statement.param_count:
             return self.decline(PythonReason.PARAMETER)
         types = struct.unpack(f"<{statement.param_count}H", packed)
@@ -415,7 +415,7 @@ class NativeSession:
         self._channel.send_deferred(error or response)
 
 
-def _read_types(payload: bytes, statement: Statement) -> bytes | None:
+def read_types(payload: bytes, statement: Statement) -> bytes | None:
     """Return the packed parameter types of a COM_STMT_EXECUTE, or None if the client has never sent any."""
     count, at = statement.param_count, PARAMETERS_OFFSET + (statement.param_count + 7) // 8
     if count and payload[at : at + 1] == b"\1":

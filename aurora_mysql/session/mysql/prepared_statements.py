@@ -7,9 +7,10 @@ import weakref
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from aurora_mysql.core._native import StatementIdentity
+from aurora_mysql.core._native import StatementIdentity, read_plain_parameters
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.session.mysql.native_session import NativeSession
+from aurora_mysql.session.mysql.native_lookup import MANY_PARAMETERS
+from aurora_mysql.session.mysql.native_session import NativeSession, read_types
 from aurora_mysql.session.mysql.protocol import constants
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.charsets import codec_of
@@ -30,6 +31,15 @@ _NATIVE_ROOM = 8
 _NULLS_OFFSET = 10
 #: The errors of KILL QUERY and of max_execution_time.
 _INTERRUPTIONS = (1317, 3024)
+
+
+def _try_read_many(payload: bytes, statement: Statement) -> tuple[list[Value], Sequence[int]] | None:
+    """Return the values and the types of many parameters, if the core can read them."""
+    count = statement.param_count
+    if count <= MANY_PARAMETERS or (types := read_types(payload, statement)) is None or len(types) != 2 * count:
+        return None
+    values = read_plain_parameters(payload[5:], types)
+    return None if values is None else (values, struct.unpack(f"<{count}H", types))
 
 
 class PreparedStatements:
@@ -223,7 +233,9 @@ class PreparedStatements:
         params: list[Value] = []
         if statement.param_count:
             codec = codec_of(handler.ctx.variables.get("character_set_client"))
-            params, statement.types = read_parameters(reader, statement.param_count, statement.types, long_data, codec)
+            count = statement.param_count
+            found = _try_read_many(payload, statement) if codec == "utf-8" and not long_data else None
+            params, statement.types = found or read_parameters(reader, count, statement.types, long_data, codec)
         running.params = params
         refuse_if_quarantined()
         results = self._executor.call_prepared(handler.ctx, statement.prepared, params)

@@ -15,6 +15,7 @@ from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Ru
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.parentheses import conjuncts
+from aurora_mysql.sql.parse.samples import PackedParams
 from aurora_mysql.sql.result import Value
 
 #: The field of `ObjectFilter` that each column restricts.
@@ -117,14 +118,19 @@ def read_system_table(
 def make_loader(use: SystemTableUse, services: InstanceServices) -> PythonFunction:
     """Return the function through which the row executor reads a system table."""
 
+    def get_params(run: Run) -> Sequence[Value]:
+        if isinstance(run.params, PackedParams):
+            raise RestartInDuckDB  # the filter of names needs the whole statement
+        return run.params
+
     def load(run: Run) -> list[tuple[Value, ...]]:
-        rows = read_system_table(use, run.ctx, services, run.params)
+        rows = read_system_table(use, run.ctx, services, get_params(run))
         if len(rows) > _MAX_LOADED_ROWS:
             raise RestartInDuckDB
         return list(map(tuple, rows))
 
     async def refresh_and_load(run: Run) -> list[tuple[Value, ...]]:
-        await refresh_system_table(use, run.ctx, services, run.params)
+        await refresh_system_table(use, run.ctx, services, get_params(run))
         return load(run)
 
     return PythonFunction(refresh_and_load, may_wait=True) if use.cached_columns else PythonFunction(load)

@@ -34,6 +34,8 @@ class Prepared:
     shared: bool = True
     #: The placeholders at which a string counts as a number, as far as executions have shown them.
     numeric_placeholders: frozenset[int] = frozenset()
+    #: `statement` is only a sample with dummy values, because no execution has needed all tokens yet.
+    is_sample: bool = False
 
     @property
     def sql(self) -> str:

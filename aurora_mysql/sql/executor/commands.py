@@ -157,7 +157,7 @@ def require_native_hints(statement: Statement, plan: Plan) -> None:
     """Refuse the hints that only Python applies. In the core, only a wait for a lock can exceed a time limit."""
     hints = read_hints(statement)
     never_waits = isinstance(plan, RowQuery) and not plan.program.functions
-    require(not hints.changes_session and (hints.time_limit_ms is None or never_waits), PythonReason.CLAUSE)
+    require(hints.affects_only_plan and (hints.time_limit_ms is None or never_waits), PythonReason.CLAUSE)
 
 
 def _describe_action(

@@ -6,7 +6,8 @@ import asyncio
 import datetime as dt
 import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine, Hashable, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
+from functools import partial
 from time import perf_counter
 from typing import Any
 
@@ -21,30 +22,25 @@ from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
-from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor import prepared_plans, sql_prepare
 from aurora_mysql.sql.executor.autocommit import run_plan, writes_stored_tables
-from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan, detach_and_measure
 from aurora_mysql.sql.executor.caches.text_cache import (
     KnownStatement,
     KnownStatements,
     cut,
-    decode_cells,
-    find_hex_cells,
-    nulls_of,
 )
 from aurora_mysql.sql.executor.command_output import ResultFormat
-from aurora_mysql.sql.executor.folded_writes import try_read_sample
 from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
+from aurora_mysql.sql.executor.long_statements import try_read_sample
 from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS, TOKEN_THRESHOLD
 from aurora_mysql.sql.executor.prepared_plans import bind_execution, record_source, use_database_of
 from aurora_mysql.sql.executor.programs.cache import ProgramCache
 from aurora_mysql.sql.executor.programs.call_entries import learn_call, learn_prepared_call
 from aurora_mysql.sql.executor.session_operations import SessionOperations
+from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
 from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
@@ -54,7 +50,7 @@ from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut, has_same_literals
+from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.trees import Node
@@ -73,6 +69,8 @@ log = logging.getLogger(__name__)
 
 #: Naming more result columns than this would block the event loop for about 10 ms.
 _WIDE_RESULT_THRESHOLD = 1000
+#: More parameters don't go through the text cache, whose key has the kind of each.
+_MAX_CACHED_PARAMS = 2000
 
 _KEEP_WARNINGS = list_keywords(Trait.KEEPS_WARNINGS)
 
@@ -93,7 +91,8 @@ class Executor(SessionOperations):
         """Yield one result per statement in `sql`."""
         long = len(sql) > LONG_SQL_THRESHOLD
         if len(sql) > LONGEST_CHARS and cut(sql) is None:
-            sample = await try_read_sample(sql, ctx.settings, in_thread=long)
+            read_whole = partial(self.planning.read_statement, ctx, sql, ctx.settings.sql_mode)
+            sample = await try_read_sample(ctx, sql, read_whole, in_thread=long)
             if sample is not None:
                 yield await self.run(ctx, sample)
                 return
@@ -139,7 +138,7 @@ class Executor(SessionOperations):
             if tx is None:
                 return await self._run(ctx, statement)
             if statement.hints:
-                with applying_hints(statement, self.services.variables, ctx):
+                with applying_hints(read_hints(statement), self.services.variables, ctx):
                     return await self._run_in_transaction(ctx, statement, tx)
             return await self._run_in_transaction(ctx, statement, tx)
         except duckdb.InterruptException:
@@ -242,9 +241,10 @@ class Executor(SessionOperations):
             return await verbs.run_transaction_control(self.services, ctx, statement() if params else entry.statement)
         self.planning.check_privileges(ctx, entry.found)
         user_variables, warning_count = ctx.user_variables.copy(), len(ctx.warnings)
-        _warn_about_forms(ctx, entry.warnings)
         try:
-            result = await run_plan(self.services, ctx, entry.found.plan, params)
+            with applying_hints(entry.hints, self.services.variables, ctx) if entry.hints else nullcontext():
+                _warn_about_forms(ctx, entry.warnings)
+                result = await run_plan(self.services, ctx, entry.found.plan, params)
             self._allow_rerun(ctx, result, statement)
             headings = entry.found.headings
             if not headings or not isinstance(result, ResultSet | EncodedResult):
@@ -254,48 +254,13 @@ class Executor(SessionOperations):
             result.columns = entry.columns
             return result
         except StalePlanError:  # the table changed during the wait for its lock
-            del ctx.warnings[: len(entry.warnings)]
+            del ctx.warnings[warning_count:]
             return await self._run(ctx, statement())
         except (MySQLError, duckdb.Error) as error:
             if not needs_wide_decimals(ctx, error):
                 raise
         with using_wide_decimals(ctx, user_variables, warning_count):
             return await self._run(ctx, statement())
-
-    def _cache_text(
-        self,
-        environment: Hashable,
-        text: str,
-        statement: Statement,
-        cached: CachedPlan | None,
-        extracted: Sequence[Value],
-        shape: StatementShape,
-        warnings: tuple[FormWarning, ...] = (),
-    ) -> None:
-        """Add `text` to the text cache if normalizing it finds exactly the literals that the parser found.
-        `environment` and `shape` are from before the statement ran, because a SET may have changed the settings.
-        """
-        if cached is not None and not (cached.plan.cacheable and cached.follows_text):
-            return
-        if (normalized := cut(text)) is None:
-            return
-        hex_cells = find_hex_cells(normalized, extracted)
-        if has_same_literals(decode_cells(normalized.literals, hex_cells), extracted):
-            if cached is not None and not cached.size_bytes:  # this statement type bypasses the plan cache
-                cached.size_bytes = detach_and_measure(cached, (), self.services)
-            counter = counter_of(statement.type)
-            entry = KnownStatement(
-                cached,
-                statement.type,
-                counter,
-                statement if cached is None else None,
-                nulls_of(extracted),
-                warnings=warnings if cached is None else (*warnings, *cached.hint_warnings),
-                hints=read_hints(statement) if statement.hints else None,
-                shape=shape,
-                hex_cells=hex_cells,
-            )
-            self._text_cache.learn(normalized.key, environment, entry, normalized.literals)
 
     async def run(self, ctx: SessionContext, statement: Statement, *, text: str | None = None) -> Result:
         """Run one statement; a large result is streamed. Pass `text` if the statement was the client's whole query.
@@ -356,22 +321,21 @@ class Executor(SessionOperations):
         if isinstance(result, EncodedResult):
             result.rerun = lambda tx: self(ctx, get_statement(), tx)
 
-    def _run(self, ctx: SessionContext, statement: Statement, text: str | None = None) -> Coroutine[Any, Any, Result]:
+    def _run(self, ctx: SessionContext, statement: Statement, sql: str | None = None) -> Coroutine[Any, Any, Result]:
+        text = None if sql is None else ClientText(sql, self.planning.environment(ctx), ctx.settings)
         return self._run_hinted(ctx, statement, text) if statement.hints else self._plan_and_run(ctx, statement, text)
 
-    async def _run_hinted(self, ctx: SessionContext, statement: Statement, text: str | None) -> Result:
-        if not read_hints(statement).changes_session:
+    async def _run_hinted(self, ctx: SessionContext, statement: Statement, text: ClientText | None) -> Result:
+        with applying_hints(read_hints(statement), self.services.variables, ctx):
             return await self._plan_and_run(ctx, statement, text)
-        with applying_hints(statement, self.services.variables, ctx):
-            return await self._plan_and_run(ctx, statement, None)
 
-    async def _plan_and_run(self, ctx: SessionContext, statement: Statement, text: str | None) -> Result:
-        keyword, environment, settings = statement.type, self.planning.environment(ctx), ctx.settings
+    async def _plan_and_run(self, ctx: SessionContext, statement: Statement, text: ClientText | None) -> Result:
+        keyword = statement.type
         if verbs.is_transaction_control(statement) or verbs.sets_transaction(statement):
             ok = await verbs.run_transaction_control(self.services, ctx, statement)
             if text is not None and not statement.literals:
-                names = found.literals if keyword in verbs.SAVEPOINT_KEYWORDS and (found := cut(text)) else ()
-                self._cache_text(environment, text, statement, None, names, _new_shape(keyword, settings))
+                names = found.literals if keyword in verbs.SAVEPOINT_KEYWORDS and (found := cut(text.sql)) else ()
+                learn_text(self._text_cache, self.services, text, statement, None, names)
             return ok
         if keyword in DYNAMIC_SQL:
             return await self._sql_prepared(ctx, statement)
@@ -390,6 +354,7 @@ class Executor(SessionOperations):
             try:
                 result = await run_plan(self.services, ctx, cached.plan, params, statement.text)
             except StalePlanError:
+                del ctx.warnings[warning_count + len(warnings) :]
                 continue
             except (MySQLError, duckdb.Error) as error:
                 if not needs_wide_decimals(ctx, error):
@@ -398,7 +363,7 @@ class Executor(SessionOperations):
                     return await self._plan_and_run(ctx, statement, None)
             self._allow_rerun(ctx, result, lambda: statement)
             if text is not None and self.engine.catalog is catalog:
-                self._cache_text(environment, text, statement, cached, params, _new_shape(keyword, settings), warnings)
+                learn_text(self._text_cache, self.services, text, statement, cached, params, warnings)
             if len(cached.headings) > _WIDE_RESULT_THRESHOLD:
                 return await asyncio.to_thread(
                     name_result_columns, result, cached.headings, params, literal_texts(statement)
@@ -435,9 +400,13 @@ class Executor(SessionOperations):
 
     async def _bind_and_run(self, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]) -> Result:
         params = convert_numbers(params, prepared.numeric_placeholders)
-        kinds = list_value_kinds(params)
-        if kinds is None or (prepared.statement.hints and read_hints(prepared.statement).changes_session):
-            return await self.run(ctx, await bind_execution(self.planning, ctx, prepared, params))
+        kinds = None if prepared.is_sample or len(params) > _MAX_CACHED_PARAMS else list_value_kinds(params)
+        if kinds is None:
+            statement = await bind_execution(self.planning, ctx, prepared, params)
+            result = await self.run(ctx, statement)
+            if statement.units is None and len(params) > TOKEN_THRESHOLD:
+                prepared.numeric_placeholders |= statement.numeric_placeholders
+            return result
         environment, catalog, values = self.planning.environment(ctx), self.engine.catalog, prepared.values(params)
         entry = self._text_cache.get(
             self._text_cache.refine(prepared.make_key(kinds), environment, values), environment
@@ -448,7 +417,7 @@ class Executor(SessionOperations):
         statement = await bind_execution(self.planning, ctx, prepared, params)
         result = await self.run(ctx, statement)
         # The statement, or a function that it called, may have changed what a plan depends on.
-        if self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:
+        if statement.units or self.engine.catalog is not catalog or self.planning.environment(ctx) != environment:
             return result
         prepared.numeric_placeholders |= statement.numeric_placeholders
         # An entry for a string at such a placeholder would also serve the strings that are numbers.
@@ -480,10 +449,6 @@ class Executor(SessionOperations):
 def _warn_about_forms(ctx: SessionContext, warnings: Sequence[FormWarning]) -> None:
     for number, message in warnings:
         ctx.warn("Warning", number, message)
-
-
-def _new_shape(keyword: str, settings: SessionSettings) -> StatementShape:
-    return StatementShape(keyword, settings.backslash_escapes, settings.ansi_quotes)
 
 
 def _record_error(ctx: SessionContext, failed: MySQLError | RecursionError) -> MySQLError:

@@ -1,7 +1,7 @@
 """Compiles the samples of folded statements, which serve any number of rows, list items or branches.
 
 `core/native/src/folding/` folds a command if no statement is compiled for its exact text. If the core declines it,
-the event loop runs a long write with the same plan (see `folded_writes.py`), and plans any other statement as a whole.
+the event loop runs a long statement with the same plan (see `long_statements.py`), and plans a short one as a whole.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from aurora_mysql.sql.executor.caches.cache_budget import ENTRY_BYTES, CachedPla
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, require_native_hints
+from aurora_mysql.sql.executor.hints import planning_with_hints, read_hints
+from aurora_mysql.sql.executor.long_statements import may_warn_for_units
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import list_used_params, literal_texts, name_columns
@@ -29,7 +31,7 @@ from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.samples import Repetition, Sample
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, MAX_NATIVE_BYTES, same_values
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import Statement, has_invalid_bytes
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines.compiled import Link
 from aurora_mysql.sql.statements.dml.insert import InsertPlan
 
@@ -37,8 +39,6 @@ log = logging.getLogger(__name__)
 
 #: A sample is compiled for at most this many combinations of the literals that its plan depends on.
 _MAX_VARIANTS = 32
-#: A prepared statement with fewer placeholders is validated as it is.
-_MIN_FOLDED_PLACEHOLDERS = 16
 
 
 class ClientCommand(NamedTuple):
@@ -79,7 +79,10 @@ class FoldedStatements:
         """Add the variant that serves `command` from now on, and return why Python runs it this time. Raises 1317."""
         warning_count, reason = len(ctx.warnings), PythonReason.WARM_UP
         try:
-            await self._add_variant(ctx, command, folded)
+            statement = _bind_sample(folded, ctx.settings.sql_mode)
+            with planning_with_hints(read_hints(statement), self._planning.services.variables, ctx) as has_warnings:
+                require(not has_warnings, PythonReason.CLAUSE)
+                await self._add_variant(ctx, command, folded, statement)
         except NotNativeError as error:
             reason = error.reason
         except MySQLError:
@@ -96,10 +99,11 @@ class FoldedStatements:
             self._states[folded.key] = count + 1 if may_retry else reason
         return reason
 
-    async def _add_variant(self, ctx: SessionContext, command: ClientCommand, folded: Folded) -> None:
+    async def _add_variant(
+        self, ctx: SessionContext, command: ClientCommand, folded: Folded, statement: Statement
+    ) -> None:
         planning, is_binary = self._planning, command.execution is not None
         catalog, environment = planning.catalog, planning.environment(ctx)
-        statement = _bind_sample(folded, ctx.settings.sql_mode)
         statement.sample = sample = Sample(*folded.values or (0, 0, 0), tuple(map(Repetition.from_starts, folded.runs)))
         cached, params = await planning.plan_any(ctx, statement)
         require(planning.catalog is catalog and planning.environment(ctx) == environment, PythonReason.WARM_UP)
@@ -123,8 +127,7 @@ class FoldedStatements:
         settings, charset, repetitions = ctx.settings, self._results.charset, statement.sample.repetitions
         require_native_hints(statement, cached.plan)
         warnings = find_form_warnings(statement)
-        # Any other warning may belong to a unit, and so depend on their number.
-        require(all("VALUES function" in message for _, message in warnings), PythonReason.ERROR_OR_WARNING)
+        require(not may_warn_for_units(statement), PythonReason.ERROR_OR_WARNING)
         warnings, starts = (*warnings, *cached.hint_warnings), {one.start for one in repetitions}
         params = [b"" if at in starts else value for at, value in enumerate(folded.literals)]
         plan, pinned, sized, links = build_command(
@@ -150,17 +153,6 @@ class FoldedStatements:
         tag = StatementTag(known.facts, known.counter, folded.sample, warnings, is_folded=True)
         self._links += links
         return _native.Statement(plan, tag, template, header, len(warnings))
-
-
-def try_make_probe(statement: Statement, mode: SqlMode) -> Statement | None:
-    """Return the sample of a prepared statement, with 1 for each placeholder. It has the same result columns."""
-    count, text = statement.param_count, statement.text
-    if count < _MIN_FOLDED_PLACEHOLDERS or "\\" in text or has_invalid_bytes(text):
-        return None
-    # No cursor, one iteration, no NULLs, no new types, and the values as TINYINTs.
-    execution = b"\0\1\0\0\0" + bytes((count + 7) // 8 + 1) + b"\1" * count, b"\1\0" * count
-    folded = ClientCommand(text.encode(), execution).fold(None)
-    return None if folded is None else _bind_sample(folded, mode)
 
 
 def _bind_sample(folded: Folded, mode: SqlMode) -> Statement:

@@ -14,6 +14,7 @@ from decimal import Decimal
 
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.settings import SETTING_NAMES
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.context.variables.variable_definitions import HINTABLE, VARIABLES, Effect
 from aurora_mysql.sql.context.variables.variable_values import validate_value
@@ -44,6 +45,11 @@ class Hints:
     def changes_session(self) -> bool:
         """True if the statement must run within :func:`applying_hints`."""
         return bool(self.assignments or self.warnings)
+
+    @property
+    def affects_only_plan(self) -> bool:
+        """True if a plan that is made with the assignments runs in the same way without them."""
+        return all(name in SETTING_NAMES or name == "optimizer_switch" for name in self.assignments)
 
 
 def read_hints(statement: Statement) -> Hints:
@@ -121,9 +127,9 @@ def _add_assignment(hints: Hints, match: re.Match[str]) -> None:
 
 
 @contextmanager
-def applying_hints(statement: Statement, variables: SystemVariables, ctx: SessionContext) -> Iterator[None]:
+def applying_hints(hints: Hints, variables: SystemVariables, ctx: SessionContext) -> Iterator[None]:
     """Give the session the values of the statement's SET_VAR hints, and restore its own values afterwards."""
-    hints, before = read_hints(statement), ctx.variables
+    before = ctx.variables
     for number, message in hints.warnings:
         ctx.warn("Warning", number, message)
     try:
@@ -136,3 +142,18 @@ def applying_hints(statement: Statement, variables: SystemVariables, ctx: Sessio
     finally:
         if hints.assignments:
             ctx.set_variables({name: before.get(name, VARIABLES[name].default) for name in hints.assignments})
+
+
+@contextmanager
+def planning_with_hints(hints: Hints | None, variables: SystemVariables, ctx: SessionContext) -> Iterator[bool]:
+    """Apply hints for a block that runs no statement, and yield whether they cause warnings. Those are dropped."""
+    if hints is None or not hints.changes_session:
+        yield False
+        return
+    before, warnings, ctx.warnings = ctx.variables, ctx.warnings, []
+    try:
+        with applying_hints(hints, variables, ctx):
+            yield bool(ctx.warnings)
+    finally:
+        ctx.warnings = warnings
+        ctx.replace_variables(before)

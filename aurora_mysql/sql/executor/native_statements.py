@@ -21,10 +21,12 @@ from aurora_mysql.sql.executor.caches.text_cache import Key, KnownStatement, Kno
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.commands import CALL_CONSTANTS, build_call, build_command, require_native_hints
 from aurora_mysql.sql.executor.folded_statements import FoldedStatements
+from aurora_mysql.sql.executor.hints import planning_with_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.parse.bound_values import bind, list_value_kinds
 from aurora_mysql.sql.parse.column_names import format_literals, list_used_params, name_columns
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
+from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.compiled import Link
 from aurora_mysql.sql.statements.transactions.statements import (
@@ -167,7 +169,11 @@ class NativeStatements:
         statement: _native.Statement | PythonReason
         links: list[Link] = []
         try:
-            statement, sized = self._build(ctx, known, source, values, links)
+            # A hint doesn't change the sql_mode in which its statement is read.
+            parsed = self._planning.split(ctx, source)[0] if isinstance(source, str) else bind(source.statement, values)
+            with planning_with_hints(known.hints, self._services.variables, ctx) as has_warnings:
+                require(not has_warnings, PythonReason.CLAUSE)
+                statement, sized = self._build(ctx, known, parsed, source, values, links)
             if sized and not isinstance(key, _SizedKey):
                 self._selectors[key] = Selector([], sorted(sized), known.nulls, known.has_cells)
                 key = self._add_sizes(key, values if isinstance(source, str) else source.values(values))
@@ -193,6 +199,7 @@ class NativeStatements:
         self,
         ctx: SessionContext,
         known: KnownStatement,
+        statement: Statement,
         source: str | Prepared,
         values: Sequence[Value],
         links: list[Link],
@@ -204,10 +211,10 @@ class NativeStatements:
         sql, cached = source if isinstance(source, str) else source.sql, known.found
         tag, template = StatementTag(known.facts, known.counter, sql, known.warnings), Template()
         if isinstance(source, str):
-            statement, params = self._planning.split(ctx, source)[0], known.params(values)
+            params = known.params(values)
             slots, template = known.params([_GIVEN] * len(values)), Template(hex_cells=known.hex_cells)
         else:
-            statement, params = bind(source.statement, values), known.bind(source.values(values))
+            params = known.bind(source.values(values))
             slots = known.bind(source.values([None if value is None else _GIVEN for value in values]))
             kinds, numeric = list_value_kinds(values) or (), list(source.numeric_placeholders)
             template = Template(kinds=kinds, numeric=numeric, has_cells=known.has_cells)

@@ -18,8 +18,8 @@ from aurora_mysql.sql.context.statement_record import uses_tables
 from aurora_mysql.sql.executor.caches.cache_budget import CacheBudget, CachedPlan, detach_and_measure
 from aurora_mysql.sql.executor.caches.invalidation import list_affected_names
 from aurora_mysql.sql.executor.caches.plan_cache import PlanCache
-from aurora_mysql.sql.executor.folded_writes import try_pack_params
 from aurora_mysql.sql.executor.list_padding import ListPadding
+from aurora_mysql.sql.executor.long_statements import try_apply_plan
 from aurora_mysql.sql.executor.long_views import find_long_views
 from aurora_mysql.sql.executor.planning_threads import PlanningThreads
 from aurora_mysql.sql.parse.bound_values import bind, try_bind_as_numbers
@@ -28,6 +28,7 @@ from aurora_mysql.sql.parse.fingerprint import Fingerprint, parameterize
 from aurora_mysql.sql.parse.insert_rows import try_read_token_rows
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.rewrites.nested_calls import may_be_foldable, try_fold
+from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, Units
 from aurora_mysql.sql.result import Value
@@ -67,7 +68,7 @@ class Planning:
     """Builds and caches the plans of one instance, and checks privileges for them."""
 
     def __init__(self, services: InstanceServices) -> None:
-        self._services = services
+        self.services = services
         self._engine = services.engine
         self.memory = CacheBudget(services.engine.options.plan_cache_bytes)
         self._plans = PlanCache(self.memory)
@@ -95,10 +96,10 @@ class Planning:
             ctx.settings,
             bool(ctx.programs),
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
-            statements.reads_lock(self._services, ctx) if reads_lock is None else reads_lock,
+            statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
             ctx.locks_program_reads,
-            self._services.variables.global_value("ngram_token_size"),
-            self._services.variables.global_value("log_queries_not_using_indexes"),
+            self.services.variables.global_value("ngram_token_size"),
+            self.services.variables.global_value("log_queries_not_using_indexes"),
         )
 
     def _invalidate(self) -> None:
@@ -129,18 +130,18 @@ class Planning:
     async def _plan_or_unfold(
         self, ctx: SessionContext, sample: Statement, units: Units
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
-        """Return the plan of a folded write for its first attempt. Otherwise turn `sample` into the whole statement."""
+        """Return the plan of a sample for its first attempt. Otherwise turn `sample` into the whole statement."""
         folded, units.folded, warning_count = units.folded, None, len(ctx.warnings)
         if folded is not None:
             try:
                 cached, params = await self._plan_any(ctx, sample, ())
-                if (packed := try_pack_params(cached, params, folded)) is not None:
-                    return cached, packed
+                if (planned := try_apply_plan(cached, params, folded)) is not None:
+                    return planned
             except MySQLError:
                 if ctx.kill_query:
                     raise  # for other errors, plan the original statement to get the right message
             del ctx.warnings[warning_count:]
-        whole = await self._threads.run(ctx, LONG_SQL_THRESHOLD, units.read_whole)
+        whole = await units.read_whole()
         for field in fields(whole):
             setattr(sample, field.name, getattr(whole, field.name))
         return None
@@ -185,7 +186,7 @@ class Planning:
     ) -> tuple[CachedPlan, Sequence[Value]] | None:
         """Return the plan for longer IN lists and its parameters, or None if the statement needs a plan of its own."""
         padded = None if ctx.programs else self._padding.try_pad(statement)
-        if padded is None or statements.reads_lock(self._services, ctx):
+        if padded is None or statements.reads_lock(self.services, ctx):
             return None
         warning_count = len(ctx.warnings)
         try:
@@ -228,6 +229,14 @@ class Planning:
         """Split long SQL text according to `mode`, which defaults to the session's sql_mode."""
         mode = ctx.settings.sql_mode if mode is None else mode
         return await self._threads.run(ctx, len(sql), partial(split_in_mode, sql, mode))
+
+    async def read_statement(self, ctx: SessionContext, sql: str, mode: SqlMode) -> Statement:
+        """Tokenize a text of any length. Raises 1064 or 1065 unless it has exactly one statement."""
+        is_long = len(sql) > LONG_SQL_THRESHOLD
+        found = await self.split_in_thread(ctx, sql, mode) if is_long else split_in_mode(sql, mode)
+        if len(found) != 1:
+            raise mysql_error(1065) if not found else syntax_error(found[1].text, 0)
+        return found[0]
 
     async def bind_in_thread(self, ctx: SessionContext, statement: Statement, values: Sequence[Value]) -> Statement:
         chars = sum([len(value) for value in values if isinstance(value, _STRING_TYPES)])
@@ -291,9 +300,9 @@ class Planning:
         """Return a planning context for the statement `text`."""
         catalog = ctx.overlay_temporary_tables(self._engine.catalog)
         plan_ctx = PlanContext(
-            catalog, ctx.database, ctx, self._engine, self._services, text, params, needs=RequiredPrivileges()
+            catalog, ctx.database, ctx, self._engine, self.services, text, params, needs=RequiredPrivileges()
         )
-        if self._services.variables.global_value("log_queries_not_using_indexes"):
+        if self.services.variables.global_value("log_queries_not_using_indexes"):
             plan_ctx.bound_queries = []
         return plan_ctx
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -13,15 +14,13 @@ from aurora_mysql.sql.context.statement_record import StatementShape
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
 from aurora_mysql.sql.executor.caches.text_cache import KnownStatement, nulls_of
-from aurora_mysql.sql.executor.folded_statements import try_make_probe
-from aurora_mysql.sql.executor.folded_writes import try_bind_sample
-from aurora_mysql.sql.executor.hints import read_hints
+from aurora_mysql.sql.executor.hints import planning_with_hints, read_hints
+from aurora_mysql.sql.executor.long_statements import try_bind_sample
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, TOKEN_THRESHOLD, Planning, should_bind_in_thread
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import literal_texts, name_columns
 from aurora_mysql.sql.parse.fingerprint import parameterize
 from aurora_mysql.sql.parse.insert_rows import has_several_rows
-from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.statement_kinds import PREPARABLE, Trait, list_keywords
 from aurora_mysql.sql.parse.text_patterns import same_values
@@ -34,6 +33,9 @@ from aurora_mysql.sql.statements.transactions.statements import is_transaction_c
 
 _REFUSED = list_keywords(Trait.REFUSED_BY_PREPARE)
 _PLANNED = list_keywords(Trait.PLANNED_BY_PREPARE)
+#: A statement with fewer placeholders is validated as it is.
+_MIN_FOLDED_PLACEHOLDERS = 16
+_MAX_PLACEHOLDERS = 65_535
 
 
 @contextmanager
@@ -62,18 +64,18 @@ def record_source(ctx: SessionContext, source: StatementSource) -> None:
 async def prepare(planning: Planning, ctx: SessionContext, source: StatementSource) -> Prepared:
     """Validate a statement and determine its result columns, using dummy values for the parameters."""
     sql, mode = source.sql, parse_sql_mode(source.sql_mode)
-    is_long = len(sql) > LONG_SQL_THRESHOLD
-    statements = await planning.split_in_thread(ctx, sql, mode) if is_long else split_in_mode(sql, mode)
-    if len(statements) != 1:
-        raise mysql_error(1065) if not statements else syntax_error(statements[1].text, 0)
-    statement = statements[0]
+    # If some question mark is no placeholder, the core finds no sample.
+    count = sql.count("?")
+    planned = await _try_plan_sample(planning, ctx, sql, mode, count)
+    sample = planned[0] if planned is not None and count > TOKEN_THRESHOLD else None
+    statement = sample or await planning.read_statement(ctx, sql, mode)
     if statement.type in _REFUSED:
         raise mysql_error(1295)
     if statement.type not in PREPARABLE:
         raise syntax_error(statement.text, 0)
-    prepared = Prepared(source, statement, statement.param_count)
+    prepared = Prepared(source, statement, count if sample else statement.param_count, is_sample=sample is not None)
     if statement.type in _PLANNED:
-        probe, (cached, values) = await _plan_probe(planning, ctx, statement, mode)
+        probe, (cached, values) = planned or await _plan_probe(planning, ctx, statement)
         planning.check_privileges(ctx, cached)
         prepared.columns = cached.plan.columns
         if cached.headings and prepared.columns is not None:
@@ -82,16 +84,28 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
     return prepared
 
 
-async def _plan_probe(
-    planning: Planning, ctx: SessionContext, statement: Statement, mode: SqlMode
-) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]]:
-    """Return the statement with dummy values, and its plan. Statements with lists of any length share that plan."""
+async def _try_plan_sample(
+    planning: Planning, ctx: SessionContext, sql: str, mode: SqlMode, count: int
+) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]] | None:
+    """Return the sample with 1 for each placeholder, and its plan. It has the statement's result columns."""
+    if not _MIN_FOLDED_PLACEHOLDERS <= count <= _MAX_PLACEHOLDERS:
+        return None
+    read_whole, is_long = partial(planning.read_statement, ctx, sql, mode), len(sql) > LONG_SQL_THRESHOLD
+    if (probe := await try_bind_sample(ctx, sql, mode, (1,) * count, read_whole, in_thread=is_long)) is None:
+        return None
+    probe.sample = probe.units = None  # it never runs, so it is planned as an ordinary statement
     try:
-        if (probe := try_make_probe(statement, mode)) is not None:
-            return probe, await planning.plan_any(ctx, probe)
+        return probe, await planning.plan_any(ctx, probe)
     except MySQLError:
         if ctx.kill_query:
-            raise  # for other errors, plan the original statement to get the right message
+            raise
+        return None  # the whole statement gives the right message
+
+
+async def _plan_probe(
+    planning: Planning, ctx: SessionContext, statement: Statement
+) -> tuple[Statement, tuple[CachedPlan, Sequence[Value]]]:
+    """Return the statement with dummy values, and its plan."""
     probe = (
         await bind_any(planning, ctx, statement, [1] * statement.param_count) if statement.param_count else statement
     )
@@ -113,24 +127,31 @@ async def bind_any(planning: Planning, ctx: SessionContext, statement: Statement
 async def bind_execution(
     planning: Planning, ctx: SessionContext, prepared: Prepared, params: Sequence[Value]
 ) -> Statement:
-    """Return the statement to run, which is a sample for a write with long lists."""
-    may_fold = len(params) > TOKEN_THRESHOLD and prepared.source.sql_mode == ctx.settings.sql_mode_text
-    sample = try_bind_sample(prepared.statement, params, ctx.settings) if may_fold else None
-    return sample or await bind_any(planning, ctx, prepared.statement, params)
+    """Return the statement to run, which is a sample if it has long lists."""
+    sql, mode = prepared.sql, parse_sql_mode(prepared.source.sql_mode)
+
+    async def bind_whole() -> Statement:
+        if prepared.is_sample:
+            prepared.statement, prepared.is_sample = await planning.read_statement(ctx, sql, mode), False
+        return await bind_any(planning, ctx, prepared.statement, params)
+
+    is_long = len(params) > TOKEN_THRESHOLD
+    sample = await try_bind_sample(ctx, sql, mode, params, bind_whole, in_thread=True) if is_long else None
+    return sample or await bind_whole()
 
 
 async def try_make_entry(
     planning: Planning, ctx: SessionContext, prepared: Prepared, bound: Statement, params: Sequence[Value]
 ) -> KnownStatement | None:
     """Return the text cache entry that serves all parameters of the same kinds, or None if there can't be one."""
-    if bound.units is not None:
-        return None
     counter, shape = counter_of(bound.type), make_shape(bound.type, prepared.source)
     if is_transaction_control(bound):
         return KnownStatement(None, bound.type, counter, bound, shape=shape)
     if bound.type not in PARAMETERIZED_STATEMENTS or has_several_rows(bound):
         return None
-    cached, extracted = await planning.plan_any(ctx, bound)
+    hints = read_hints(bound) if bound.hints else None
+    with planning_with_hints(hints, planning.services.variables, ctx):
+        cached, extracted = await planning.plan_any(ctx, bound)
     if not (cached.plan.cacheable and cached.follows_text):
         return None
     columns = None
@@ -142,7 +163,7 @@ async def try_make_entry(
         warnings=(*find_form_warnings(bound), *cached.hint_warnings),
         shape=shape,
         has_cells=has_cells,
-        hints=read_hints(bound) if bound.hints else None,
+        hints=hints,
     )  # fmt: skip
     return entry if same_values(entry.bind(prepared.values(params)), extracted) else None
 

@@ -75,7 +75,12 @@ def _to_literal(value: Value, has_cells: bool) -> Value:
 
 def convert_numbers(values: Sequence[Value], numbers: Collection[int]) -> Sequence[Value]:
     """Convert the strings at these positions to numbers, if they spell one in the standard way."""
-    return [_to_number(value) if at in numbers else value for at, value in enumerate(values)] if numbers else values
+    if not numbers:
+        return values
+    converted = list(values)
+    for at in numbers:
+        converted[at : at + 1] = map(_to_number, values[at : at + 1])
+    return converted
 
 
 def _to_number(value: Value) -> Value:

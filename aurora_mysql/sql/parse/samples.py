@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
-from aurora_mysql.errors import unsupported
+from aurora_mysql.errors import StalePlanError, unsupported
 from aurora_mysql.sql.result import Value
 
 #: The meta key of the root that has its `Sample`.
@@ -56,6 +56,22 @@ class Sample(NamedTuple):
 
 class PackedParams(list[Value]):
     """The literals of a sample, with the units of each `Repetition` at its start. Only a row program can read them."""
+
+    def __init__(self, literals: Sequence[Value], list_work: int) -> None:
+        super().__init__(literals)
+        self.list_work = list_work
+
+
+def get_list_work(params: Sequence[Value]) -> int:
+    """Return `LongStatement.list_work` for the parameters of a sample, and otherwise 0."""
+    return params.list_work if isinstance(params, PackedParams) else 0
+
+
+def require_unpacked(params: Sequence[Value]) -> Sequence[Value]:
+    """Return parameters that DuckDB can read. Raises StalePlanError if it needs the plan of the whole statement."""
+    if isinstance(params, PackedParams):
+        raise StalePlanError
+    return params
 
 
 def mark_sample(tree: exp.Expression, sample: Sample, literals: Sequence[exp.Expression]) -> None:

@@ -16,7 +16,7 @@ from aurora_mysql.engine.transaction.locking import (
     wait_for_lock,
 )
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run, TableSource
 from aurora_mysql.sql.context.services import InstanceServices
@@ -24,7 +24,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
-from aurora_mysql.sql.parse.samples import PackedParams
+from aurora_mysql.sql.parse.samples import get_list_work, require_unpacked
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import list_literals, open_for_program
 from aurora_mysql.sql.run.supplied_rows import supply_rows
@@ -58,8 +58,7 @@ async def read_with_locks(
     runner = _Runner(services, Run(ctx, tx, params), tx)
     if (found := await runner.try_run(plan.program, only_locks=False)) is not None:
         return found
-    if isinstance(params, PackedParams):
-        raise StalePlanError
+    require_unpacked(params)
     if not tx.engine.is_writer or not locks or any(lock.on_conflict == "Skip" for lock in locks.values()):
         return None
     if not tx.locks_ranges:
@@ -125,6 +124,8 @@ class _Runner:
             attempt = Attempt(program, self._run, list_literals(self._run.params), views, tx.engine.visible_lsn)
             if only_locks:
                 attempt.execution.set_work_limit(_MAX_LOCKING_WORK)
+            elif (list_work := get_list_work(self._run.params)) and all(views):
+                attempt.execution.allow_list_work(list_work)
             try:
                 await self._finish(attempt, _MAX_SUPPLIED_ROWS[only_locks])
             except RestartInDuckDB:

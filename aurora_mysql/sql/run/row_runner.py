@@ -22,7 +22,8 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import PythonFunction, RestartInDuckDB, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, Attempt, Found
-from aurora_mysql.sql.lower.rows.program import RowProgram, TableUse
+from aurora_mysql.sql.lower.rows.program import Requested, RowProgram, TableUse
+from aurora_mysql.sql.parse.samples import get_list_work
 from aurora_mysql.sql.result import Value
 
 #: DuckDB scans a larger table faster.
@@ -31,6 +32,8 @@ MAX_SCANNED_ROWS = 3000
 _SORTED_ROW_BYTES = 512
 #: A query with an inverted index or a stored function may do this much work, enough for about 100,000 short rows.
 _MAX_TERM_WORK = 30_000_000
+#: One instruction sorts a whole list. For lists with more work, that would block the event loop for too long.
+_MAX_INLINE_LIST_WORK = 2_000_000
 
 
 def _mark_effects(program: RowProgram, run: Run) -> Callable[[], None] | None:
@@ -65,7 +68,11 @@ class RowRun:
     async def advance(self) -> None:
         """Run until the attempt has found all rows, or has a batch of packets. Raises RestartInDuckDB."""
         attempt, tx, time_slice = self.attempt, self.tx, TimeSlice(self.ctx)
-        request = await attempt.step_on_worker() if attempt.has_packets else attempt.step()
+        request: tuple[Requested, Row] | None = PAUSE, ()
+        if attempt.has_packets:
+            request = await attempt.step_on_worker()
+        elif get_list_work(attempt.run.params) <= _MAX_INLINE_LIST_WORK:
+            request = attempt.step()
         if self._stored_tables and not self.execution.is_finished and not tx.snapshot_lsn:
             tx.handle.open_view()
             self._owns_view = True
@@ -139,6 +146,8 @@ async def start_run(
         attempt.execution.encode_with(encoder, ctx.wire_format == "binary", has_budget and program.is_repeatable)
     if has_budget:
         attempt.execution.start_budget()
+        if list_work := get_list_work(params):
+            attempt.execution.allow_list_work(list_work)
     if has_terms or program.functions:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
     return RowRun(program, attempt, tx, stored_tables=stored_tables)

@@ -13,6 +13,15 @@ if TYPE_CHECKING:
 
 #: The packet header, the OK byte and the statement id.
 _HEAD = struct.Struct("<IBI")
+_SEQUENCE_NUMBERS = 256
+
+
+def _frame_definitions(packets: list[bytes]) -> bytes:
+    return b"".join(frame(packet, sequence % _SEQUENCE_NUMBERS) for sequence, packet in enumerate(packets, 2))
+
+
+#: The definitions of parameters differ only in their sequence numbers, so they repeat after these.
+_PARAMETER_CYCLE = _frame_definitions([server_packets.PARAMETER_DEFINITION] * _SEQUENCE_NUMBERS)
 
 
 class PreparedText:
@@ -44,11 +53,10 @@ class PreparedText:
 
     def _definitions(self, status: int) -> bytes:
         ending = [] if self._deprecate_eof else [server_packets.eof(status)]
-        out: list[bytes] = []
-        if self.prepared.param_count:
-            out += [server_packets.PARAMETER_DEFINITION] * self.prepared.param_count + ending
+        cycles, rest = divmod(self.prepared.param_count, _SEQUENCE_NUMBERS)
+        out = [server_packets.PARAMETER_DEFINITION] * rest + ending if self.prepared.param_count else []
         if self.prepared.columns:
             out += [
                 server_packets.column_definition(column, self._collation) for column in self.prepared.columns
             ] + ending
-        return b"".join(frame(packet, sequence & 0xFF) for sequence, packet in enumerate(out, 2))
+        return _PARAMETER_CYCLE * cycles + _frame_definitions(out)

@@ -112,8 +112,8 @@ class RepetitionCompiler(NamedTuple):
                     code.emit("Jump", end)
         compiler.is_repeated, self.state.literals = was_repeated, {}
 
-    def _evaluate(self, repetition: Repetition, columns: list[tuple[Expr, ...]]) -> Buffer:
-        """Return a buffer with a row for each unit: the values that `columns` have for its form, and the unit itself.
+    def _evaluate(self, repetition: Repetition, columns: list[tuple[Expr, ...]], *, with_unit: bool = False) -> Buffer:
+        """Return a buffer with a row for each unit: the values that `columns` have for its form, and maybe the unit.
 
         This is a part of the prologue, because MySQL reports an invalid literal even if no row is compared with it.
         """
@@ -122,13 +122,14 @@ class RepetitionCompiler(NamedTuple):
             buffer = code.make_buffer()
             with self._scan(repetition) as unit:
                 for number in self._dispatch(repetition, unit):
-                    code.emit("Append", buffer, [*(self.compiler.compile(one[number]) for one in columns), *unit])
+                    values = [self.compiler.compile(one[number]) for one in columns]
+                    code.emit("Append", buffer, values + unit if with_unit else values)
         return buffer
 
     def _find(self, keys: RepeatedKeys, unit: list[Register]) -> Register:
         if keys not in self.state.keys:
             columns = [tuple(_to_key(value, part.collation) for value in part.values) for part in keys.parts]
-            self.state.keys[keys] = self._evaluate(keys.repetition, columns)
+            self.state.keys[keys] = self._evaluate(keys.repetition, columns, with_unit=bool(unit))
         subjects = [self.compiler.compile(_to_key(part.subject, part.collation)) for part in keys.parts]
         return self.compiler.code.compute("Find", self.state.keys[keys], subjects, unit)
 

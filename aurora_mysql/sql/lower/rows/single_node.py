@@ -20,6 +20,7 @@ from aurora_mysql.sql.lower.duckdb.duckdb_errors import map_duckdb_error
 from aurora_mysql.sql.lower.duckdb.expression import as_number
 from aurora_mysql.sql.lower.duckdb.parameters import ParamSource, bind_sources
 from aurora_mysql.sql.lower.duckdb.rules import make_lowering
+from aurora_mysql.sql.parse.samples import PackedParams
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.result import Value
 
@@ -36,6 +37,8 @@ class _Query:
     async def __call__(self, run: tree.Run, *operands: Value) -> Value:
         if run.tx is None or (not self.is_final and any(isinstance(one, ZeroDate) for one in operands)):
             raise tree.RestartInDuckDB  # the SQL handles zero dates only if the applier had seen one
+        if isinstance(run.params, PackedParams):
+            raise tree.RestartInDuckDB
         values = bind_sources(self.sources, run.ctx, run.tx, [*run.params, *reversed(operands)])
         warning_count = len(run.ctx.warnings)
         try:

@@ -9,12 +9,12 @@ from __future__ import annotations
 import datetime as dt
 import math
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from decimal import Decimal
 
 from aurora_mysql.core._native import TextRows
-from aurora_mysql.core.types import FoldedRuns
+from aurora_mysql.core.types import LongStatement
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.parse.samples import Sample
 from aurora_mysql.sql.parse.statement_kinds import Trait, list_keywords
@@ -60,10 +60,10 @@ def join_with_hints(tokens: list[str]) -> str:
 
 @dataclass(slots=True)
 class Units:
-    """The items and branches that a sample stands for. `folded` is None once the sample's plan has had its attempt."""
+    """The units that a sample stands for. `folded` is None once the sample's plan has had its attempt."""
 
-    folded: FoldedRuns | None
-    read_whole: Callable[[], Statement]
+    folded: LongStatement | None
+    read_whole: Callable[[], Awaitable[Statement]]
 
 
 @dataclass(slots=True)
@@ -80,7 +80,7 @@ class Statement:
         numeric_placeholders: the numbers of the placeholders whose context makes a string count as a number.
         sample: set if `tokens` have only one row, item or branch of each form.
         rows: the cells of all rows of such an INSERT.
-        units: the items and branches of such an UPDATE or DELETE.
+        units: the items, branches or bound rows that the event loop runs with the sample's plan.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
     """
 

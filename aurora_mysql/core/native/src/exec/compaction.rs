@@ -41,7 +41,9 @@ impl Reservation {
         let size_bytes = measure_row(state.registers) + state.buffers.iter().map(Buffer::count_bytes).sum::<usize>();
         TOTAL_KEPT_BYTES.fetch_add(size_bytes, Relaxed);
         *self = Self { size_bytes, work: state.work };
-        let fits = size_bytes <= MAX_KEPT_BYTES && TOTAL_KEPT_BYTES.load(Relaxed) <= MAX_TOTAL_KEPT_BYTES;
+        // A list takes less than a byte for each unit of its work.
+        let list_bytes = state.budget.map_or(0, |budget| budget.list_work.min(2 * MAX_KEPT_BYTES));
+        let fits = size_bytes <= MAX_KEPT_BYTES + list_bytes && TOTAL_KEPT_BYTES.load(Relaxed) <= MAX_TOTAL_KEPT_BYTES;
         require(fits || size_bytes < MIN_COMPACTED_BYTES, Declined::ManyRows)?;
         Ok(used_bytes > size_bytes + size_bytes / 2)
     }

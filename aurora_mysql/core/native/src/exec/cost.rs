@@ -31,6 +31,15 @@ const RESULT_VALUE_WORK: usize = 4;
 /// Python's objects for all rows are built at once, with the GIL.
 const MAX_OBJECT_WORK: usize = 3 * MAX_WORK;
 
+/// Python must read a long list for DuckDB, which then builds a hash table of it.
+const DUCKDB_WORK_PER_LIST_VALUE: usize = 200;
+const DUCKDB_WORK_PER_LIST_BYTE: usize = 4;
+
+/// Estimates how much the packed runs of a statement add to DuckDB's work.
+pub fn estimate_list_work(value_count: usize, size_bytes: usize) -> usize {
+    value_count * DUCKDB_WORK_PER_LIST_VALUE + size_bytes * DUCKDB_WORK_PER_LIST_BYTE
+}
+
 /// Identifies the caller that runs a query and takes its rows.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Consumer {
@@ -87,6 +96,8 @@ pub struct Budget {
     row_weight: f64,
     /// The work that the open loops had left at the last review.
     pub remaining_work: usize,
+    /// See `estimate_list_work`.
+    pub list_work: usize,
 }
 
 impl Budget {
@@ -98,10 +109,20 @@ impl Budget {
 impl State<'_> {
     /// Makes the execution pause early and often. After each pause, the caller must call `review`.
     pub fn start_budget(&mut self, consumer: Consumer) {
-        let (result_work, result_rows, row_weight, remaining_work) = Default::default();
+        let (result_work, result_rows, row_weight, remaining_work, list_work) = Default::default();
         let allowed_work = MAX_WORK as f64;
-        self.budget = Some(Budget { consumer, allowed_work, result_work, result_rows, row_weight, remaining_work });
+        self.budget =
+            Some(Budget { consumer, allowed_work, result_work, result_rows, row_weight, remaining_work, list_work });
         self.next_pause = FIRST_REVIEW_WORK;
+    }
+
+    /// Allows the execution more work, because its lists would also make DuckDB slower.
+    pub fn allow_list_work(&mut self, list_work: usize) {
+        let allowed_work = TOLERANCE * list_work as f64;
+        self.max_work = self.max_work.saturating_add(allowed_work as usize);
+        if let Some(budget) = &mut self.budget {
+            (budget.list_work, budget.allowed_work) = (list_work, budget.allowed_work + allowed_work);
+        }
     }
 
     /// Records that a cursor has returned a row.
@@ -130,7 +151,7 @@ impl State<'_> {
             };
             let mut max_cost = MAX_WORK.saturating_sub(self.work) as f64;
             if budget.consumer != Consumer::Session {
-                duckdb_work = self.estimate_duckdb_work(row_work)?;
+                duckdb_work = self.estimate_duckdb_work(row_work)? + budget.list_work as f64;
                 max_cost = max_cost.max(duckdb_work);
             }
             let row_cost = row_work + results_per_row * budget.row_weight;
@@ -207,7 +228,8 @@ impl State<'_> {
         if total_rows.is_some() || limited <= max_rows {
             return Ok(total_rows.map_or(limited, |total| total.saturating_sub(rows).min(limited)));
         }
-        let limit = max_rows.min(MAX_COUNTED_ENTRIES) + 1;
+        let listed = self.budget.map_or(0, |budget| budget.list_work / DUCKDB_WORK_PER_LIST_VALUE);
+        let limit = max_rows.min(MAX_COUNTED_ENTRIES + listed) + 1;
         let unread = cursor.count_unread(limit);
         let unread = self.require_found(unread.map(Some))?;
         if unread >= limit {

@@ -134,7 +134,7 @@ impl<'a> Execution<'a, '_> {
                     Step::Unfinished
                 })
             }
-            Cursor::Locking(cursor) => self.next_locked(cursor).map(Step::Done),
+            Cursor::Locking(cursor) => self.next_locked(cursor),
             Cursor::Candidates(cursor) => self.next_candidate(cursor),
             _ => Err(Declined::Value),
         };

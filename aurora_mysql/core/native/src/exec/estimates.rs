@@ -2,7 +2,7 @@
 
 use super::SEARCH_WORK;
 use super::machine::{Execution, Request};
-use super::plan::{CursorId, Search};
+use super::plan::{Choices, CursorId, Search};
 use crate::context::{Attempt, Declined};
 
 /// Probes start with this limit, which grows until one search ends below it. They thus cost a fraction of that search.
@@ -13,6 +13,8 @@ pub const MAX_PROBE_ENTRIES: usize = 1 << 16;
 const FEW_ROWS: usize = 6;
 /// The store caches larger counts, so they usually cost no more work than this one.
 const MAX_CHARGED_ENTRIES: usize = 1024;
+/// A probe takes the items of such a list for distinct, instead of sorting them again for each limit.
+const MIN_UNPROBED_ITEMS: usize = 2048;
 /// The count of a search that the row store can't run.
 pub const UNUSABLE: usize = usize::MAX;
 /// A trace probes this many executions of each search.
@@ -59,7 +61,15 @@ impl<'a> Execution<'a, '_> {
             }
         }
         for scan in search.scans.iter().filter(|_| search.inverted.is_empty()) {
-            let (snapshot, ranges) = (self.get_snapshot(&scan.index)?, self.state.list_ranges(scan)?);
+            let snapshot = self.get_snapshot(&scan.index)?;
+            let is_long = |choices: &Choices| match *choices {
+                Choices::Column(at, _) => self.state.buffers[at].rows.len() >= limit.max(MIN_UNPROBED_ITEMS),
+                _ => false,
+            };
+            if scan.ranges.iter().flat_map(|range| &range.prefix).any(is_long) {
+                return Ok(limit);
+            }
+            let ranges = self.state.list_ranges(scan)?;
             for range in &ranges {
                 if count >= limit || ranges.len() >= limit.max(FIRST_PROBE_ENTRIES) {
                     return Ok(limit);

@@ -189,7 +189,8 @@ impl<'a> Execution<'a, '_> {
     ) -> Attempt<Vec<StoredRow<'a>>> {
         loop {
             match self.next_locked(&mut cursor) {
-                Ok(Some(row)) => rows.push(row),
+                Ok(Step::Done(Some(row))) => rows.push(row),
+                Ok(Step::Unfinished) => {}
                 Err(Declined::PageWait) => break,
                 ended => return ended.map(|_| rows),
             }
@@ -198,23 +199,26 @@ impl<'a> Execution<'a, '_> {
         Err(Declined::PageWait)
     }
 
-    pub fn next_locked(&mut self, cursor: &mut LockingCursor<'a>) -> Attempt<Option<StoredRow<'a>>> {
+    pub fn next_locked(&mut self, cursor: &mut LockingCursor<'a>) -> Attempt<Step<Option<StoredRow<'a>>>> {
         loop {
             if let Some(&row) = cursor.page.split_off_first() {
                 if matches!(cursor.source, Source::Collected) || self.pass_row(cursor, row)? {
                     cursor.current = Some(row);
-                    return Ok(Some(row));
+                    return Ok(Step::Done(Some(row)));
                 }
             } else if let Source::Candidates(candidates) = &mut cursor.source {
                 match self.next_candidate(candidates)? {
-                    Step::Done(None) => return Ok(None),
+                    Step::Done(None) => return Ok(Step::Done(None)),
                     Step::Done(Some(row)) => cursor.page = self.state.arena.alloc_slice_copy(&[row]),
                     Step::Unfinished => {}
                 }
             } else if cursor.is_last_page {
                 self.pass_end(cursor)?;
+                if self.state.work > self.state.next_pause {
+                    return Ok(Step::Unfinished); // Many ranges in a row may be empty.
+                }
             } else if cursor.ranges.is_empty() {
-                return Ok(None);
+                return Ok(Step::Done(None));
             } else {
                 self.read_page(cursor)?;
             }

@@ -19,6 +19,24 @@ const SEPARATOR: u8 = 0xfe;
 /// A sample may have this much text, apart from its literals.
 const MAX_KEY_BYTES: usize = 32 << 10;
 
+/// Bounds the work and the memory of folding.
+#[derive(Clone, Copy, Default)]
+pub struct Limits {
+    /// The rows of an INSERT, and the units of one run of another write.
+    written_units: usize,
+    /// The units of one run.
+    units: usize,
+    /// The packed values of all runs.
+    values: usize,
+}
+
+impl Limits {
+    /// A native session would start a larger statement in vain.
+    pub const SESSION: Self = Self { written_units: MAX_ENDED_ROWS, units: 4_000, values: 60_000 };
+    /// More values would exceed the memory of an execution.
+    pub const EVENT_LOOP: Self = Self { written_units: usize::MAX, units: usize::MAX, values: 1_200_000 };
+}
+
 pub struct Folded<'a> {
     pub key: Vec<u8>,
     pub sample: &'a [u8],
@@ -62,14 +80,17 @@ impl<'a> Folded<'a> {
 }
 
 /// Returns `None` if a statement has nothing to fold. A prepared statement has `bound` values.
-pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, arena: &'a Bump) -> Option<Folded<'a>> {
-    let mut folder = Folder { rest: skip_comments(sql).trim_ascii_start(), ..Folder::default() };
+pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, limits: Limits, arena: &'a Bump) -> Option<Folded<'a>> {
+    let mut folder = Folder { rest: skip_comments(sql).trim_ascii_start(), limits, ..Folder::default() };
     folder.query.bound = bound.unwrap_or_default();
     folder.layout.extend([SEPARATOR, bound.is_some().into()]);
     let (verb, mut runs, mut values) = (split_while(folder.rest, u8::is_ascii_alphabetic).0, Vec::new(), None);
     if is_one_of(verb, &["INSERT", "REPLACE"]) {
         values = Some(folder.fold_rows()?);
     } else if is_one_of(verb, &["SELECT", "WITH", "UPDATE", "DELETE"]) {
+        if is_one_of(verb, &["UPDATE", "DELETE"]) {
+            folder.limits.units = limits.written_units;
+        }
         runs = folder.fold_runs(arena).filter(|runs| !runs.is_empty())?;
     } else {
         return None;
@@ -95,6 +116,8 @@ pub fn fold<'a>(sql: &'a [u8], bound: Option<&'a [Value<'a>]>, arena: &'a Bump) 
 struct Folder<'a> {
     /// The unread text.
     rest: &'a [u8],
+    /// The limits on the unread text.
+    limits: Limits,
     /// Reads the tokens that are not folded.
     query: Query<'a>,
     sample: Vec<u8>,
@@ -103,6 +126,7 @@ struct Folder<'a> {
     folded_literals: usize,
     /// Tells apart the statements that have the same sample.
     layout: Vec<u8>,
+    is_too_large: bool,
     has_unusual_spelling: bool,
 }
 
@@ -131,7 +155,7 @@ impl<'a> Folder<'a> {
                 break;
             }
         }
-        let options = Options { max_rows: MAX_ENDED_ROWS, has_surrogates: false };
+        let options = Options { max_rows: self.limits.written_units, has_surrogates: false };
         let list = values_list::read(self.rest, self.query.bound, options).filter(|_| self.count_literals() == 0)?;
         (self.rest, self.query.bound, self.folded_literals) = (list.rest, list.bound, list.sample_width);
         self.sample.extend_from_slice(&list.sample);
@@ -163,6 +187,9 @@ impl<'a> Folder<'a> {
             }
             self.has_unusual_spelling |= std::mem::take(&mut self.query.has_unusual_spelling) && select_depth.is_some();
             runs.extend(kind.filter(|_| select_depth.is_none()).and_then(|kind| self.try_fold_run(kind, arena)));
+            if self.is_too_large {
+                return None;
+            }
             previous = token;
         }
         Some(runs)

@@ -11,8 +11,6 @@ use crate::value::Value;
 
 const MAX_FORMS: usize = 32;
 const MAX_UNIT_TOKENS: usize = 200;
-/// A program would exceed its limit of work on a run that has more packed values.
-const MAX_PACKED_VALUES: usize = 30_000;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum RunKind {
@@ -35,6 +33,10 @@ impl<'a> Run<'a> {
         self.units.iter().flat_map(|&(form, literals)| (self.starts[form]..).zip(literals.iter().copied()))
     }
 
+    pub fn count_packed_values(&self) -> usize {
+        self.units.len() * (self.width + 1)
+    }
+
     /// Encodes the units as rows of one width: the number of the form, and the literals.
     pub fn pack(&self) -> Vec<u8> {
         let mut data = Vec::with_capacity(16 * self.units.len());
@@ -55,15 +57,16 @@ struct Form<'a> {
 }
 
 impl<'a> Folder<'a> {
-    /// Folds the run that follows its opening parenthesis or its first WHEN. Returns `None` without any effect.
+    /// Folds the run that follows its opening parenthesis or its first WHEN. Returns `None` without reading it.
     pub(super) fn try_fold_run(&mut self, kind: RunKind, arena: &'a Bump) -> Option<Run<'a>> {
         let (mut rest, mut shape, mut forms, mut units) = (self.rest, Query::default(), Vec::<Form>::new(), Vec::new());
         let separator = if kind == RunKind::Items { "," } else { "WHEN" };
+        let mut width = 0;
         shape.bound = self.query.bound;
         loop {
             let bound = shape.bound;
             rest = rest.trim_ascii_start();
-            let (length, end) = read_unit(&mut shape, rest, kind).filter(|_| units.len() < MAX_PACKED_VALUES)?;
+            let (length, end) = read_unit(&mut shape, rest, kind)?;
             let (text, literals) = (rest.split_off(..length)?, &*arena.alloc_slice_fill_iter(shape.copy_values(arena)));
             // The type of a decimal has its numbers of digits.
             let sizes = literals.iter().filter(|it| matches!(it, Value::Decimal(_))).filter_map(|&it| measure(it));
@@ -74,15 +77,20 @@ impl<'a> Folder<'a> {
                 forms.len() - 1
             });
             units.push((Some(form).filter(|&form| form < MAX_FORMS)?, literals));
+            width = width.max(literals.len());
+            if units.len() > self.limits.units || units.len() * (width + 1) > self.limits.values {
+                self.is_too_large = true;
+                return None;
+            }
             if !is_one_of(end, &[separator]) {
                 break;
             }
             rest = &rest[end.len()..];
         }
-        let width = forms.iter().map(|form| form.literal_count).max()?;
-        if units.len() < 2 || width == 0 || units.len() * (width + 1) > MAX_PACKED_VALUES {
+        if units.len() < 2 || width == 0 {
             return None;
         }
+        self.limits.values -= units.len() * (width + 1);
         // Sorted forms don't depend on the order of the units.
         let mut order: Vec<_> = (0..forms.len()).collect();
         order.sort_by_key(|&at| &forms[at].key);

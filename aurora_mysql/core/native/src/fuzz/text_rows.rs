@@ -1,7 +1,7 @@
 //! VALUES lists and delimited text.
 
 use super::run;
-use crate::folding::fold;
+use crate::folding::{Limits, fold};
 use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{CellKind, Field, TextRows, values_list};
 use crate::value::Value;
@@ -39,7 +39,7 @@ fn folded_statements() {
     ];
     run(&samples, 40_000, |text| {
         let arena = bumpalo::Bump::new();
-        let Some(folded) = fold(text, Some(&[Value::Int(-1), Value::Null]), &arena) else { return };
+        let Some(folded) = fold(text, Some(&[Value::Int(-1), Value::Null]), Limits::SESSION, &arena) else { return };
         assert!(folded.test_literals(|at, _| at < folded.literals.len()));
         assert!(folded.to_parameters(&arena).len() >= folded.literals.len());
     });

@@ -19,7 +19,7 @@ use super::routine::{Links, Options};
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
-use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot};
+use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
 use crate::exec::compaction::{NEW_ARENA_BYTES, Reservation, measure_row};
 use crate::exec::cost::Consumer;
 use crate::exec::estimates::{LoopTrace, MAX_PROBE_ENTRIES};
@@ -42,6 +42,10 @@ const WORKER_STEP_WORK: usize = 4 * MAX_WORK;
 const MAX_WORKER_INSTRUCTION_WORK: usize = 10 * MAX_WORK;
 /// Python sends smaller results faster as values than as a batch of packets.
 const MAX_UNENCODED_BYTES: usize = 16 << 10;
+/// An execution without a budget never compacts its arena, so long lists must not make that larger than this.
+const MAX_LIST_ARENA_BYTES: usize = 256 << 20;
+/// An execution with long lists pauses after it has converted about this much of its result to objects.
+const CONVERTED_STEP_BYTES: usize = 1 << 20;
 
 struct Storage {
     program: Arc<machine::Program>,
@@ -72,6 +76,10 @@ pub struct Execution {
     packets: Option<PacketBatch>,
     memory: Reservation,
     has_halted: bool,
+    /// See `estimate_list_work`.
+    list_work: usize,
+    /// The result rows that earlier steps have converted.
+    converted: Vec<Py<PyTuple>>,
     /// The limit replaces that of the budget, whose estimates then only set `prefers_duckdb`.
     has_work_limit: bool,
     #[pyo3(get)]
@@ -113,7 +121,7 @@ impl Execution {
                 self.compact_if_due()?;
             }
             let max_work = if is_on_worker { MAX_WORKER_INSTRUCTION_WORK } else { MAX_WORK };
-            match self.run_until_pause(transaction, max_work)? {
+            match self.run_until_pause(transaction, max_work + self.list_work)? {
                 Stop::Paused => {}
                 Stop::Halted => continue,
                 request => return Ok(request),
@@ -123,7 +131,11 @@ impl Execution {
                 outcome => outcome?,
             }
             let (work, budget) = self.with_state(|state| (state.work, state.budget));
-            let Some(budget) = budget else { return Ok(Stop::Paused) };
+            let Some(budget) = budget else {
+                let size_bytes = self.with_state(|state| state.arena.allocated_bytes() - state.arena.chunk_capacity());
+                require(self.list_work == 0 || size_bytes <= MAX_LIST_ARENA_BYTES, Declined::ManyRows)?;
+                return Ok(Stop::Paused);
+            };
             if !is_on_worker && work.saturating_add(budget.remaining_work) > INLINE_STEP_WORK {
                 return Ok(Stop::Paused);
             }
@@ -225,6 +237,8 @@ impl Execution {
             packets: None,
             memory: Reservation::default(),
             has_halted: false,
+            list_work: 0,
+            converted: Vec::new(),
             has_work_limit: false,
             prefers_duckdb: false,
             is_finished: false,
@@ -242,10 +256,17 @@ impl Execution {
     ) -> PyResult<Bound<'py, PyAny>> {
         let run = || self.run_step(transaction, is_on_worker);
         let (outcome, missed) = if is_on_worker { (py.detach(run), None) } else { without_waiting(run) };
-        self.with_state(|state| match outcome {
+        self.state.get_mut().unwrap().0.with_dependent_mut(|_, state| match outcome {
             Ok(Stop::Halted) => {
-                let rows = state.get_result().iter().map(|row| convert_row(py, row));
-                PyList::new(py, rows.collect::<PyResult<Vec<_>>>()?)?.into_bound_py_any(py)
+                let mut size_bytes = 0;
+                for row in &state.get_result()[self.converted.len()..] {
+                    if size_bytes > CONVERTED_STEP_BYTES {
+                        return (py.None(), PyTuple::empty(py)).into_bound_py_any(py);
+                    }
+                    size_bytes += if self.list_work > 0 { measure_row(row) } else { 0 };
+                    self.converted.push(convert_row(py, row)?.unbind());
+                }
+                PyList::new(py, std::mem::take(&mut self.converted))?.into_bound_py_any(py)
             }
             Ok(Stop::Paused) => (py.None(), PyTuple::empty(py)).into_bound_py_any(py),
             Ok(Stop::Request(call, arguments)) => (call, to_tuple(py, Values(&arguments))?).into_bound_py_any(py),
@@ -310,6 +331,11 @@ impl Execution {
     fn set_work_limit(&mut self, max_work: Option<usize>) {
         self.has_work_limit = true;
         self.with_state(|state| state.max_work = max_work.unwrap_or(usize::MAX));
+    }
+
+    fn allow_list_work(&mut self, list_work: usize) {
+        self.list_work = list_work;
+        self.with_state(|state| state.allow_list_work(list_work));
     }
 
     fn start_trace(&mut self) {

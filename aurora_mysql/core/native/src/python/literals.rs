@@ -9,14 +9,17 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::{PyBytes, PyString, PyTuple};
 
-use super::convert::{encode_row, to_object};
+use super::convert::{encode_row, to_object, to_tuple};
 use super::quarantine::contain;
 use super::statement::StatementCache;
-use crate::folding::fold;
-use crate::literal_kinds::measure;
+use super::text_rows::{TextRows, run_contained};
+use crate::collation::has_only_bytes_up_to;
+use crate::exec::cost::estimate_list_work;
+use crate::folding::{Limits, fold};
+use crate::literal_kinds::{classify, measure};
 use crate::literals::{KIND_MARK, Query};
 use crate::session::protocol::read_parameters;
-use crate::value::{Value, Values};
+use crate::value::{Value, Values, encode_values, is_utf8};
 
 type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 
@@ -48,7 +51,7 @@ pub fn fold_statement<'py>(
         bound => bound.flatten(),
     };
     let arena = Bump::new();
-    let Some(folded) = contain(py, || fold(sql, bound.as_deref(), &arena))? else { return Ok(None) };
+    let Some(folded) = contain(py, || fold(sql, bound.as_deref(), Limits::SESSION, &arena))? else { return Ok(None) };
     let convert = |values: &[Value]| values.iter().map(|&value| to_object(py, value)).collect::<PyResult<Vec<_>>>();
     let runs: Vec<_> = folded.runs.iter().map(|run| &run.starts).collect();
     let is_compiled = cache.is_some_and(|cache| cache.0.find_folded(&folded).is_some());
@@ -58,27 +61,74 @@ pub fn fold_statement<'py>(
     (key, sample, bound, literals, runs, layout, folded.has_unusual_spelling, is_compiled).into_pyobject(py).map(Some)
 }
 
-/// Returns the fields of `FoldedRuns` in `core/types.py`. A prepared statement has `values`.
-#[pyfunction]
-pub fn fold_runs<'py>(
-    py: Python<'py>,
-    sql: &str,
-    values: Option<Bound<'py, PyTuple>>,
-) -> PyResult<Option<Bound<'py, PyTuple>>> {
-    let (row, arena) = (values.as_ref().map(encode_row).transpose()?, Bump::new());
-    let bound: Option<Vec<_>> = row.as_ref().map(|row| Values(row).collect());
-    let Some(folded) = contain(py, || fold(sql.as_bytes(), bound.as_deref(), &arena))? else { return Ok(None) };
+/// The fields of `LongStatement` in `core/types.py`. `bound` and `literals` are encoded.
+struct LongStatement {
+    sample: Vec<u8>,
+    bound: Vec<u8>,
+    literals: Vec<u8>,
+    runs: Vec<Vec<usize>>,
+    packed: Vec<Vec<u8>>,
+    varying: BTreeSet<usize>,
+    varying_in_size: BTreeSet<usize>,
+    list_work: usize,
+    rows: Option<(TextRows, (usize, usize, usize))>,
+}
+
+fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8) -> Option<LongStatement> {
+    let (bound, arena) = (values.map(|row| Values(row).collect::<Vec<_>>()), Bump::new());
+    let is_valid = |_, value: Value| match value {
+        Value::Text(text) => is_utf8(text) && has_only_bytes_up_to(text, max_byte),
+        _ => true,
+    };
+    let folded = fold(sql, bound.as_deref(), Limits::EVENT_LOOP, &arena).filter(|it| it.test_literals(is_valid))?;
     let (mut varying, mut varying_in_size) = (BTreeSet::new(), BTreeSet::new());
     for (at, value) in folded.runs.iter().flat_map(|run| run.list_literals()) {
-        varying.extend((!folded.literals[at].is_identical(&value)).then_some(at));
-        varying_in_size.extend((measure(folded.literals[at]) != measure(value)).then_some(at));
+        if !varying_in_size.contains(&at) && !folded.literals[at].is_identical(&value) {
+            varying.insert(at);
+            varying_in_size.extend((measure(folded.literals[at]) != measure(value)).then_some(at));
+        }
     }
-    let convert = |values: &[Value]| values.iter().map(|&value| to_object(py, value)).collect::<PyResult<Vec<_>>>();
-    let (runs, packed): (Vec<_>, Vec<_>) =
-        folded.runs.iter().map(|run| (&run.starts, PyBytes::new(py, &run.pack()))).unzip();
+    let packed: Vec<_> = folded.runs.iter().map(|run| run.pack()).collect();
+    let value_count = folded.runs.iter().map(|run| run.count_packed_values()).sum();
+    Some(LongStatement {
+        sample: folded.sample.to_vec(),
+        bound: encode_values(folded.bound),
+        literals: encode_values(&folded.literals),
+        runs: folded.runs.into_iter().map(|run| run.starts).collect(),
+        list_work: estimate_list_work(value_count, packed.iter().map(Vec::len).sum()),
+        packed,
+        varying,
+        varying_in_size,
+        rows: folded.values.map(|it| (TextRows(it.rows), (it.sample_rows, it.sample_width, it.column_count))),
+    })
+}
+
+#[pyfunction]
+pub fn fold_long_statement<'py>(
+    py: Python<'py>,
+    sql: &[u8],
+    values: Option<Bound<'py, PyTuple>>,
+    max_byte: u8,
+) -> PyResult<Option<Bound<'py, PyTuple>>> {
+    let row = values.as_ref().map(encode_row).transpose()?;
+    let size_bytes = sql.len() + row.as_ref().map_or(0, Vec::len);
+    let found = run_contained(py, size_bytes, || read_long_statement(sql, row.as_deref(), max_byte))?;
+    let Some(it) = found else { return Ok(None) };
     let (sample, bound, literals) =
-        (decode_sql(py, folded.sample)?, convert(folded.bound)?, convert(&folded.literals)?);
-    (sample, bound, literals, runs, packed, varying, varying_in_size).into_pyobject(py).map(Some)
+        (decode_sql(py, &it.sample)?, to_tuple(py, Values(&it.bound))?, to_tuple(py, Values(&it.literals))?);
+    let fields = (sample, bound, literals, it.runs, it.packed, it.varying, it.varying_in_size, it.list_work, it.rows);
+    fields.into_pyobject(py).map(Some)
+}
+
+#[pyfunction]
+pub fn read_plain_parameters<'py>(
+    py: Python<'py>,
+    body: &[u8],
+    types: &[u8],
+) -> PyResult<Option<Vec<Bound<'py, PyAny>>>> {
+    let values = contain(py, || read_parameters(body, types))?;
+    let values = values.filter(|all| all.iter().all(|&value| classify(value).is_some()));
+    values.map(|all| all.into_iter().map(|value| to_object(py, value)).collect()).transpose()
 }
 
 /// Returns a text with the client's invalid bytes in place of their surrogates, unless they would then be valid UTF-8.

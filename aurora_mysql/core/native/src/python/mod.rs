@@ -76,7 +76,7 @@ mod _native {
         frame::Frame,
         full_text::{TextQuery, Tokenizer},
         journal::{CopyFiles, InodeThread, JournalCompletions, JournalThread},
-        literals::{fold_runs, fold_statement, split_literals},
+        literals::{fold_long_statement, fold_statement, read_plain_parameters, split_literals},
         locks::Locks,
         page_waits::{MissedPages, call_without_waiting},
         plan::{Plan, Program},

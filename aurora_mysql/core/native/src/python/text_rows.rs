@@ -15,7 +15,7 @@ use crate::value::Value;
 type ReadValues = (TextRows, Vec<u8>, (usize, usize, usize), usize);
 
 #[pyclass(frozen)]
-pub struct TextRows(text_rows::TextRows);
+pub struct TextRows(pub text_rows::TextRows);
 
 #[pymethods]
 impl TextRows {
@@ -111,6 +111,6 @@ impl TextRows {
 }
 
 /// Runs `work`, without the GIL if it is large. A panic fails only the statement.
-fn run_contained<T: Send>(py: Python, size_bytes: usize, work: impl FnOnce() -> T + Send) -> PyResult<T> {
+pub fn run_contained<T: Send>(py: Python, size_bytes: usize, work: impl FnOnce() -> T + Send) -> PyResult<T> {
     run_sized(py, size_bytes, || panics::contain(work)).map_err(|_| make_panic_error(py))
 }

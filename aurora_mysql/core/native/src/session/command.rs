@@ -16,6 +16,7 @@ use crate::exec::output::Output;
 use crate::panics::contain;
 use crate::routine::links::Links;
 use crate::routine::{append_computed, call_procedure, list_arguments};
+use crate::transaction::MAX_ENDED_ROWS;
 use crate::transaction::context::Context;
 use crate::value::{Kind, Value};
 use crate::write::description::Plan;
@@ -201,6 +202,8 @@ impl Command {
             contain(|| output.append_rows(rows, *max_byte, response, sequence))??;
             return Ok(Outcome::Rows { sent: rows.len() as u64, found: state.count_found_rows() });
         }
+        // Only the event loop commits more rows, so writing them here would be in vain.
+        require(rows.len() <= MAX_ENDED_ROWS || !context.options.is_autocommit, Declined::LargeTransaction)?;
         let (mut matched, mut affected_rows, mut start_time_us) = (0, 0, state.start_time_us);
         for plan in &self.writes {
             let mut progress = Progress::new(start_time_us);

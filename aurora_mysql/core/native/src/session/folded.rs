@@ -8,7 +8,7 @@ use bumpalo::Bump;
 use super::protocol::{COM_QUERY, COM_STMT_EXECUTE, STATUS_NO_BACKSLASH_ESCAPES, read_parameters};
 use super::runner::{Found, Runner};
 use super::statement::{Statement, StatementCache};
-use crate::folding::{Folded, fold};
+use crate::folding::{Folded, Limits, fold};
 
 /// A longer text is rarely cached as it is, so its folded form is looked for first.
 pub const LONG_TEXT_BYTES: usize = 1024;
@@ -42,7 +42,7 @@ impl Runner {
         if self.settings.status & STATUS_NO_BACKSLASH_ESCAPES != 0 && sql.contains(&b'\\') {
             return None;
         }
-        let folded = fold(sql, bound, arena)?;
+        let folded = fold(sql, bound, Limits::SESSION, arena)?;
         Some((resumed.or_else(|| self.settings.cache.find_folded(&folded))?, folded.to_parameters(arena)))
     }
 }
