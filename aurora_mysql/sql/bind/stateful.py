@@ -32,8 +32,8 @@ from aurora_mysql.sql.plan.joins import AccessPlanner
 
 #: A key in the meta of a column node: it reads the value that UPDATE has just assigned to the column.
 READS_NEW_VALUE = "reads_new_value"
-#: A key in the meta of a stored function's call in WHERE: it runs for each row that meets the other conditions.
-TESTS_EACH_ROW = "tests_each_row"
+#: A key in the meta of a stored function's call: it is stateful, and so not a part of the ordinary query.
+STATEFUL_CALL = "stateful_call"
 #: A key in the meta of a placeholder node: the `SuppliedValue` that it stands for.
 OUTER_VALUE = "outer_value"
 #: These operations evaluate only some of their operands.

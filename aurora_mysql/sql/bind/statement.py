@@ -15,10 +15,10 @@ from aurora_mysql.sql.bind.expressions import ExpressionBinder
 from aurora_mysql.sql.bind.output import mark_merged
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.select import bind_select
-from aurora_mysql.sql.bind.system_table_filters import use_system_table
+from aurora_mysql.sql.bind.system_table_filters import make_loader, use_system_table
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, FilledQuery
-from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY
+from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, Select, SuppliedSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.dependencies import VOLATILE
@@ -67,7 +67,11 @@ class StatementBinder:
         """Bind a query. `parent` is the scope of the enclosing query, if any."""
         node = unwrap(node)
         if (filled := node.meta.get("filled")) is not None:
-            return FilledQuery(filled.outputs, UNSUPPORTED_QUERY, use_system_table(self.context, filled))
+            use = use_system_table(self.context, filled)
+            source = SuppliedSource("", make_loader(use, self.context.plan_ctx.services), len(filled.outputs))
+            items = (tree.ColumnRef(one.type, source=source, position=at) for at, one in enumerate(filled.outputs))
+            rows = Select(sources=source, items=tuple(items)) if filled.has_row_form else UNSUPPORTED_QUERY
+            return FilledQuery(filled.outputs, rows, use)
         with_ = node.args.get("with_")
         scope, ctes = (parent, []) if with_ is None else bind_with(self, with_, parent)
         query = self._bind_body(node, scope)

@@ -9,6 +9,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from sqlglot import exp
@@ -161,7 +162,8 @@ def _try_lower_to_rows(
         program = compile_query(form, queries.planner, len(plan_ctx.params), context.settings.tzinfo, locks=locks)
     except NeedsDuckDB:
         return None
-    return None if context.tables and not all(site.is_pure for site in program.functions) else program
+    # The core would repeat a pass over the tables without undoing its effects.
+    return replace(program, needs_python=True) if program.has_effects and program.tables else program
 
 
 def _lower_or_defer(

@@ -26,6 +26,8 @@ class Dependencies:
 
     def __init__(self, replaced: Mapping[Expr, ColumnRef] | None = None) -> None:
         self.replaced = replaced or {}
+        #: The subqueries that count as constants although they have effects, and so must run only once.
+        self.run_once: set[Expr] = set()
         self._known: dict[Expr | Query, Inputs] = {node: self._of_expr(one) for node, one in self.replaced.items()}
 
     def find(self, node: Expr | Query) -> Inputs:
@@ -43,12 +45,34 @@ class Dependencies:
             inputs = (inputs - replaced).union(*map(self.find, parts))
         return inputs
 
+    def has_volatile_builtin(self, node: Expr | Query) -> bool:
+        """Return True if `node` is volatile for another reason than its stored functions, such as RAND()."""
+        pending, seen = [node] if VOLATILE in self.find(node) else [], {node}
+        while pending:
+            part = pending.pop()
+            is_builtin = isinstance(part, tree.PythonCall) and part.is_volatile and part.function.stored is None
+            if is_builtin or isinstance(part, tree.Random | tree.Unsupported) or STATE in self.find(part):
+                return True
+            parts = {one for one in list_parts(part) if one not in seen and VOLATILE in self.find(one)}
+            pending += parts
+            seen |= parts
+        return False
+
+    def is_constant_with_effects(self, query: Query) -> bool:
+        """Return True if `query` depends only on stored functions with effects. MySQL runs such a subquery once."""
+        return self.find(query) == {VOLATILE} and not self.has_volatile_builtin(query)
+
     def _of_expr(self, expr: Expr) -> Inputs:
         if isinstance(expr, ColumnRef):
             return frozenset(((expr.source, expr.position),))
         if isinstance(expr, (tree.Constant, tree.Parameter)):
             return _NONE
         inputs = self.find_all(list_parts(expr))
+        if isinstance(expr, tree.Subquery) and self.is_constant_with_effects(expr.query):
+            if isinstance(expr.query, Select) and expr.query.sources is None:
+                return inputs  # MySQL replaces it with its item
+            self.run_once.add(expr)
+            return _NONE
         if isinstance(expr, tree.Aggregate | tree.WindowCall | tree.RollupKey):
             return inputs | {(expr.block, 0)}
         if isinstance(expr, tree.PythonCall) and (expr.is_stateful or expr.is_volatile):

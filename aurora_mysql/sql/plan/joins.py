@@ -234,6 +234,8 @@ class AccessPlanner:
         groups = select.groups
         if groups is None or groups.keys or not groups.aggregates or not isinstance(select.sources, TableSource):
             return None
+        if VOLATILE in self.dependencies.find_all(select.where):
+            return None
         extremes = []
         for aggregate in groups.aggregates:
             (value,) = aggregate.operands
@@ -331,10 +333,24 @@ class _LoopOrderer:
         owners = self._find_owners(node)
         return VOLATILE[0] not in owners and owners.isdisjoint(pending)
 
+    def _is_searchable(self, node: Expr | Query, pending: Collection[Source]) -> bool:
+        """Return True for a known value, and for a subquery or a join's key whose stored functions have effects."""
+        owners = self._find_owners(node)
+        if VOLATILE[0] not in owners or not owners.isdisjoint(pending):
+            return owners.isdisjoint(pending)
+        return (len(owners) > 1 or isinstance(node, Query)) and not self._dependencies.has_volatile_builtin(node)
+
+    def _is_ready(self, condition: Expr, pending: Collection[Source]) -> bool:
+        """Return False for a volatile condition, which MySQL tests last, unless a search may have evaluated it."""
+        if self._is_known(condition, pending):
+            return True
+        is_join = isinstance(condition, tree.InQuery) or len(self._find_owners(condition) - {VOLATILE[0]}) > 1
+        return is_join and self._is_searchable(condition, pending)
+
     def _take_ready(self, untested: list[Expr], pending: Collection[Source], *, is_last: bool) -> list[Expr]:
         if not untested:
             return []
-        ready = dict.fromkeys([one for one in untested if is_last or self._is_known(one, pending)])
+        ready = dict.fromkeys([one for one in untested if is_last or self._is_ready(one, pending)])
         untested[:] = [condition for condition in untested if condition not in ready]
         return list(ready)
 
@@ -354,7 +370,7 @@ class _LoopOrderer:
             return (0,), None
         if not isinstance(member, TableSource):
             return (5 if isinstance(member, CurrentRow) else 2,), None
-        finder = RestrictionFinder(member, self._merged, lambda node: self._is_known(node, pending))
+        finder = RestrictionFinder(member, self._merged, lambda node: self._is_searchable(node, pending))
         own = [one for one in untested if member in self._find_owners(one)]
         count = sum(self._find_owners(one).isdisjoint(pending - {member}) for one in own)
         columns = []
@@ -382,7 +398,7 @@ class _LoopOrderer:
         ), search
 
     def _can_search_last(self, table: TableSource, conditions: Sequence[Expr]) -> bool:
-        finder = RestrictionFinder(table, self._merged, lambda node: self._is_known(node, (table,)))
+        finder = RestrictionFinder(table, self._merged, lambda node: self._is_searchable(node, (table,)))
         search = choose_search(table, *finder.list_alternatives(conditions), 0, WantedOrder())
         return search.is_narrow
 

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field, replace
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Join, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Source, TableSource
-from aurora_mysql.sql.plan.dependencies import VOLATILE, Dependencies, resolve
+from aurora_mysql.sql.plan.dependencies import Dependencies, resolve
+from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.restrictions import split_conjuncts
 from aurora_mysql.sql.type_rules import types
 
@@ -84,7 +85,11 @@ class Flattener:
             return None
         if query.groups or query.having or query.windows or query.distinct or query.limit or query.offset:
             return None
-        if VOLATILE in self._dependencies.find_all(query.items):
+        # As in MySQL, a view's stored function runs for each use of its column.
+        if any(map(self._dependencies.has_volatile_builtin, query.items)):
+            return None
+        # The subquery of IN has no alias. Without an index, each outer row would repeat all its calls.
+        if not source.alias and self._dependencies.is_constant_with_effects(query) and not _leads_index(query.items):
             return None
         return _guard_items(query) if is_optional and not all(map(_is_stored_column, query.items)) else query
 
@@ -106,6 +111,16 @@ class Flattener:
             elif isinstance(condition, tree.InList | tree.PrefixMatch):
                 operands.append(condition.operands[0])
         return {one.source for operand in operands if isinstance(one := resolve(operand, self.merged), ColumnRef)}
+
+
+def _leads_index(items: Sequence[Expr]) -> bool:
+    columns = [one for item in items if isinstance(one := resolve(item, {}), ColumnRef)]
+    return any(
+        index.positions[0] == one.position
+        for one in columns
+        if isinstance(one.source, TableSource)
+        for index in describe_indexes(one.source.table).ordered
+    )
 
 
 def _guard_items(query: Select) -> Select | None:

@@ -26,6 +26,7 @@ from aurora_mysql.sql.lower.rows.locks import LockPlan
 from aurora_mysql.sql.lower.rows.program import RowProgram, SuppliedSearch
 from aurora_mysql.sql.parse.samples import get_list_work, require_unpacked
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.effects_mark import EffectsMark
 from aurora_mysql.sql.run.row_runner import list_literals, open_for_program
 from aurora_mysql.sql.run.supplied_rows import supply_rows
 
@@ -113,6 +114,7 @@ class _Runner:
         if not only_locks and program.native.should_skip():
             return self._give_up(DuckDbReason.MANY_ROWS)
         warning_count, passes, follows_pass, uses_store = len(ctx.warnings), 0, False, True
+        effects = EffectsMark(self._run, has_effects=program.has_effects)
         while passes < _MAX_PASSES:
             del ctx.warnings[warning_count:]
             views: list[TableView | None] = []
@@ -133,12 +135,17 @@ class _Runner:
                     uses_store = False
                 elif not await self._try_remove_obstacle(attempt):
                     del ctx.warnings[warning_count:]
+                    await effects.undo()
                     return self._give_up(attempt.reason)
+                await effects.undo()
                 follows_pass = False
                 continue
             is_stable = follows_pass and not attempt.execution.has_new_locks
             if is_stable or seen_lsns == [get_last_lsn(tx, table) for table in tables]:
+                if only_locks:
+                    await effects.undo()
                 return attempt.found
+            await effects.undo()
             passes, follows_pass = passes + 1, True
         raise mysql_error(1205)
 

@@ -73,7 +73,7 @@ class RowQuery:
                 start_stream(run, self.general, result)
             return result
         except RestartInDuckDB:
-            run.give_up()
+            await run.give_up()
             return None
         finally:
             if not is_streamed:

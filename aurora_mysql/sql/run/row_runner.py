@@ -1,6 +1,6 @@
 """Runs a row program: opens its tables, answers its requests, and moves a long execution to a worker thread.
 
-`try_run` returns None if DuckDB must run the query instead. The attempt has then left no warning behind.
+`try_run` returns None if DuckDB must run the query instead. The attempt has then left no warning or effect behind.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from aurora_mysql.sql.lower.rows.attempt import CALL_WORK, PAUSE, WAITING_WORK, 
 from aurora_mysql.sql.lower.rows.program import Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.samples import get_list_work
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.effects_mark import EffectsMark
 
 #: DuckDB scans a larger table faster.
 MAX_SCANNED_ROWS = 3000
@@ -34,21 +35,6 @@ _SORTED_ROW_BYTES = 512
 _MAX_TERM_WORK = 30_000_000
 #: One instruction sorts a whole list. For lists with more work, that would block the event loop for too long.
 _MAX_INLINE_LIST_WORK = 2_000_000
-
-
-def _mark_effects(program: RowProgram, run: Run) -> Callable[[], None] | None:
-    """Return the function that undoes the effects of a program's stored functions, before DuckDB calls them again."""
-    tx, variables = run.tx, run.ctx.user_variables
-    if not program.functions or tx is None or all(site.is_pure for site in program.functions):
-        return None
-    mark, saved = tx.statement_mark(), variables.copy()
-
-    def undo() -> None:
-        tx.rollback_to_mark(mark)
-        variables.clear()
-        variables.update(saved)
-
-    return undo
 
 
 class RowRun:
@@ -63,7 +49,7 @@ class RowRun:
         self.ctx, self.tx, self._stored_tables = attempt.run.ctx, tx, stored_tables
         self._start_lsn, self._warning_count = tx.engine.visible_lsn, len(self.ctx.warnings)
         self._fetched, self._owns_view, self._held_view = 0, False, tx.handle.holds_view
-        self._undo_effects = _mark_effects(program, attempt.run)
+        self._effects = EffectsMark(attempt.run, has_effects=program.has_effects)
 
     async def advance(self) -> None:
         """Run until the attempt has found all rows, or has a batch of packets. Raises RestartInDuckDB."""
@@ -96,11 +82,10 @@ class RowRun:
         if fetched and fetched + self._stored_tables > 1 and may_have_mixed_states(tx, self._start_lsn):
             raise RestartInDuckDB
 
-    def give_up(self) -> None:
-        """Remove the warnings, and record why DuckDB runs the query."""
+    async def give_up(self) -> None:
+        """Remove the warnings and effects, and record why DuckDB runs the query."""
         del self.ctx.warnings[self._warning_count :]
-        if self._undo_effects is not None:
-            self._undo_effects()
+        await self._effects.undo()
         note_duckdb_reason(self.ctx, self.attempt.reason)
 
     def share_view(self) -> None:
@@ -144,7 +129,8 @@ async def start_run(
     has_budget = 0 < stored_tables == len(views) and not has_terms
     if encoder is not None:
         attempt.execution.encode_with(encoder, ctx.wire_format == "binary", has_budget and program.is_repeatable)
-    if has_budget:
+    # Calls with effects take longer than finding their rows, and DuckDB would have to repeat them.
+    if has_budget and not program.has_effects:
         attempt.execution.start_budget()
         if list_work := get_list_work(params):
             attempt.execution.allow_list_work(list_work)
@@ -179,7 +165,7 @@ async def try_run(
     try:
         await run.advance()
     except RestartInDuckDB:
-        run.give_up()
+        await run.give_up()
         return None
     finally:
         run.close()
@@ -188,14 +174,14 @@ async def try_run(
 
 async def compute_waiting(program: RowProgram, inputs: Row, run: Run) -> Value:
     """Return the value of a program without tables. Raises RestartInDuckDB for a rare value, and MySQLError."""
-    attempt, undo_effects = Attempt(program, run, inputs, has_own_clock=False), _mark_effects(program, run)
+    attempt = Attempt(program, run, inputs, has_own_clock=False)
+    effects = EffectsMark(run, has_effects=program.has_effects)
     try:
         while (request := attempt.step()) is not None:
             assert isinstance(request[0], PythonFunction)
             await attempt.call(request[0], request[1])
     except RestartInDuckDB:
-        if undo_effects is not None:
-            undo_effects()
+        await effects.undo()
         raise
     return attempt.found.rows[0][0]
 

@@ -52,7 +52,7 @@ async def _read_rest(run: RowRun, general: ReadPlan, result: EncodedResult, sent
     except (RestartInDuckDB, MySQLError) as error:
         if isinstance(error, MySQLError) and error.errno != _OUT_OF_RANGE:
             raise
-        run.give_up()
+        await run.give_up()
     else:
         run.ctx.found_rows = run.execution.found_rows
         return
@@ -78,7 +78,7 @@ async def _repeat(run: RowRun, general: ReadPlan, result: EncodedResult) -> Resu
         # A reader takes no metadata locks, and a new plan for an altered table may have another order.
         if result.rerun is None or not all(run.tx.engine.is_current(use.table) for use in run.program.tables):
             raise mysql_error(1412) from None
-        run.give_up()
+        await run.give_up()
         repeated = await result.rerun(run.tx)
     assert isinstance(repeated, ResultSet | EncodedResult)
     if [one.type_code for one in repeated.columns] != [one.type_code for one in result.columns]:

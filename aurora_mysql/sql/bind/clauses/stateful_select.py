@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import filterfalse
 
 from aurora_mysql.sql.bind.clauses.order import bind_count
 from aurora_mysql.sql.bind.operations.literals import bind_constant
@@ -41,7 +42,7 @@ def divide(
     rest = replace(rest, where=filters, items=block.items[:width])
     state.tables, state.columns = queries.context.tables, select.columns[:width]
 
-    combined = [*block.windows, *(block.groups.aggregates if block.groups else ())]
+    combined = [*block.windows, *(block.windows and block.having), *(block.groups.aggregates if block.groups else ())]
     keys = [term.value for term in block.groups.keys] if block.groups else []
     if (block.groups or block.windows) and (filters or is_stateful(*combined, *keys)):
         state.select = rest
@@ -66,8 +67,10 @@ def divide(
     query.having = [e for e, test in zip(select.having, block.having, strict=True) if not is_stateful(test)]
     if sorts_first:
         query.order, query.has_implied_order = select.order, select.has_implied_order
-    if not (block.windows or block.having) and (sorts_first or not group):
-        _offer_to_row_executor(state, query, block if sorts_first else replace(block, order=(), distinct=()))
+    else:
+        ties = tuple(term for term in block.order[len(order) :] if not is_stateful(term.value))
+        block = replace(block, order=ties, distinct=())
+    _offer_to_row_executor(state, query, replace(block, having=tuple(filterfalse(is_stateful, block.having))))
     return query
 
 

@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column, to_displayed
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bind.stateful import TESTS_EACH_ROW
+from aurora_mysql.sql.bind.stateful import STATEFUL_CALL
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.operators import BoundStoredCall
 from aurora_mysql.sql.bound_tree.tree import Expr, FunctionSite, PythonCall, PythonFunction, Run
@@ -28,6 +28,7 @@ from aurora_mysql.sql.context.required_privileges import get_security_context, r
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.column_coercion import needs_conversion
 from aurora_mysql.sql.functions.row_calls import Tables
+from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.function import evaluate, is_pure
 from aurora_mysql.sql.routines.program import routine_program
@@ -90,13 +91,14 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
     if len(nodes) != len(program.parameters):
         raise mysql_error(1318, "FUNCTION", full_name, len(program.parameters), len(nodes))
     arguments = given = [binder.bind(node, scope) for node in nodes]
-    constant = all(e.is_literal for e in arguments)
     kinds = [types.from_column_type(parameter.type).kind for parameter in program.parameters]
     arguments = [
         e if e.type.numeric else bind_for_column(binder, e, kind) for e, kind in zip(arguments, kinds, strict=True)
     ]
     # In a condition, a deterministic call with constant arguments is evaluated once.
-    once = routine.deterministic and constant and scope.clause in _CONDITIONS
+    once = (
+        routine.deterministic and scope.clause in _CONDITIONS and not Dependencies().find_all(map(get_row_form, given))
+    )
     documents = tuple(e.type.kind == "json" for e in arguments)
     site = FunctionSite(routine, documents, context.tables, is_pure(routine, plan_ctx.catalog), plan_ctx.services)
     per_row = not site.is_pure and not once
@@ -113,17 +115,10 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
         is_default = t.collation == plan_ctx.settings.collation_connection
         t = replace(t, collation=None) if is_default else replace(t, coercible=True)
     e = binder.add_row_form(BoundStoredCall("stored_call", t, arguments, number=len(context.stored_calls) - 1), None)
-    # A query of tables may evaluate an expression again, for example after a lock wait.
-    is_called_once = context.is_for_rows_only or called.root().find(exp.Table) is None
-    if (state := binder.state) is not None or site.is_pure or is_called_once:
-        function = PythonFunction(
-            partial(_call, site, source_text, t.kind), may_wait=True, runs_query=True, stored=site
-        )
-        values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
-        is_divided = scope.clause not in _CONDITIONS or TESTS_EACH_ROW in called.meta
-        is_stateful = state is not None and state.has_calls and is_divided
-        is_volatile = state is not None or not site.is_pure
-        e.row_form = PythonCall(t, values, function=function, is_volatile=is_volatile, is_stateful=is_stateful)
+    function = PythonFunction(partial(_call, site, source_text, t.kind), may_wait=True, runs_query=True, stored=site)
+    values = tuple(_bind_argument(*pair) for pair in zip(given, kinds, strict=True))
+    is_stateful = binder.state is not None and STATEFUL_CALL in called.meta and not once
+    e.row_form = PythonCall(t, values, function=function, is_volatile=per_row or is_stateful, is_stateful=is_stateful)
     return e
 
 

@@ -211,8 +211,16 @@ class Assembler:
         for at in self.scanned_tables:
             uses[at] = replace(uses[at], is_scanned=True, scanned_instead=self._scanned_instead.get(at, ()))
         functions = tuple([one.stored for one in self._calls if isinstance(one, PythonFunction) and one.stored])
+        queries = [one for one in self._calls if isinstance(one, PythonFunction) and one.runs_query]
+        has_effects = any([one.stored is None or not one.stored.is_pure for one in queries])
         return RowProgram(
-            native, tuple(uses.values()), tuple(self._calls), self.needs_python, size_bytes, functions=functions
+            native,
+            tuple(uses.values()),
+            tuple(self._calls),
+            self.needs_python,
+            size_bytes,
+            functions=functions,
+            has_effects=has_effects,
         )
 
 

@@ -114,7 +114,8 @@ class Attempt:
                 await fetch_pages(self.run.tx.engine.executor, arguments[0])
             await TimeSlice(self.run.ctx).yield_now()
         elif function.stored is not None:
-            self.answer(await function.call(self.run, *arguments), CALL_WORK)
+            # DuckDB would save no call with effects, so those don't count.
+            self.answer(await function.call(self.run, *arguments), CALL_WORK if function.stored.is_pure else 0)
             self._links = self._links or StatementLinks(function.stored.services, self._program.functions)
             self._links.refresh(self.execution, self.run.ctx)
         elif function.may_wait:

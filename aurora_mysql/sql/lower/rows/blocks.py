@@ -101,13 +101,14 @@ class BlockCompiler:
         if not reference.has_choices() or any(isinstance(source, SuppliedSource) for source, _ in reads):
             return [reference]
         find_inputs = partial(compiler.planner.dependencies.find_all, merged=compiler.merged)
-        if VOLATILE in find_inputs(reference.loops.list_expressions()):
+        if VOLATILE in find_inputs(reference.loops.list_expressions()) or compiler.planner.dependencies.run_once:
             return [reference]
         plans = list_candidates(compiler.planner, select, self._rate_stop, self._is_covering)
         if any(lock.on_conflict == "Skip" or lock.only_matches for lock in (compiler.locks or {}).values()):
             # A sort would lock the rows beyond LIMIT, which other workers of a queue should get.
             plans = [one for one in plans if self._rate_stop(one) >= self._rate_stop(reference)] or [reference]
         kept = [term.value for term in (*self._first_order, *select.distinct)] + list(select.having and select.items)
+        kept += select.having if self._keeps_rows else ()
         # The stages keep a volatile value in one register, and so can be compiled only once.
         return plans[:1] if self._code.length > _MAX_CHOICE_POSITION or VOLATILE in find_inputs(kept) else plans
 
@@ -196,7 +197,9 @@ class BlockCompiler:
                 if isinstance(expr, tree.Cast) and expr in compiler.fallbacks:
                     break  # The fallback would evaluate the operands of the inner node again.
                 expr = expr.operands[0]
-            if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find(expr):
+            if expr not in compiler.known and VOLATILE in compiler.planner.dependencies.find_all(
+                [expr], compiler.merged
+            ):
                 compiler.known[expr] = compiler.compile(expr)
                 self._live.append(compiler.known[expr])
 

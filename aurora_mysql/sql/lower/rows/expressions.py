@@ -72,6 +72,8 @@ class ExpressionCompiler(ABC):
         self.locks: Mapping[tree.TableSource, Lock] | None = None
         self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
+        #: The flag and the register or buffer of each node whose effects must happen once.
+        self._shared: dict[Expr | Query, list[int]] = {}
         self._repetition_state = RepetitionState()
         #: The instructions that are being emitted may run more than once.
         self.is_repeated = False
@@ -144,6 +146,8 @@ class ExpressionCompiler(ABC):
         handler = _HANDLERS.get(type(expr))
         if handler is None:
             raise NeedsDuckDB
+        if expr in self.planner.dependencies.run_once:
+            return self._compile_once(expr, partial(handler, self, expr))
         if type(expr) in _LEAVES or not _is_from_literals(expr):
             return handler(self, expr)
         # As in MySQL, an invalid literal is reported even if no row is compared with it.
@@ -175,10 +179,43 @@ class ExpressionCompiler(ABC):
         site = expr.function.stored
         self.is_volatile |= expr.is_volatile or expr.is_stateful or site is not None
         if site is not None:
-            arguments = self.compile_all(expr.operands)
-            return self.code.compute("Invoke", site.name, self.code.add_call(expr.function), arguments)
+            return self._compile_stored_call(expr, site)
         self.code.needs_python |= not expr.function.is_pure
         return self.request(expr.function, self.compile_all(expr.operands))
+
+    def _compile_stored_call(self, expr: tree.PythonCall, site: tree.FunctionSite) -> Register:
+        code = self.code
+        if not site.is_pure and not self.keeps_order:
+            raise NeedsDuckDB  # The statement's own call could return another value than the locked one.
+
+        def invoke() -> Register:
+            return code.compute("Invoke", site.name, code.add_call(expr.function), self.compile_all(expr.operands))
+
+        return invoke() if site.is_pure or expr.is_volatile else self._compile_once(expr, invoke)
+
+    def _compile_once(self, expr: Expr, compile_value: Callable[[], Register]) -> Register:
+        """Compile a constant with effects, so that all searches and filters that have it share one evaluation."""
+        code = self.code
+        if expr not in self._shared:
+            self._shared[expr] = code.allocate_list(2)
+        is_done, result = self._shared[expr]
+        with code.skippable() as end:
+            code.emit("JumpIf", "NotNull", is_done, end)
+            code.emit("Copy", result, compile_value())
+            code.emit("Copy", is_done, code.add_constant(1))
+        return result
+
+    def fill_once(self, query: Query) -> Buffer:
+        """Return the rows of an uncorrelated query with effects, which all its readers share."""
+        code = self.code
+        if query not in self._shared:
+            with code.in_prologue():
+                self._shared[query] = [code.allocate(), code.make_buffer()]
+        is_started, buffer = self._shared[query]
+        with code.skippable() as end:
+            code.emit("Once", is_started, end)
+            self.emit_query(query, lambda compile_row: code.emit("Append", buffer, compile_row()))
+        return buffer
 
     def _compile_duckdb_call(self, expr: DuckDBCall) -> Register:
         self.code.needs_python = self.is_volatile = True

@@ -44,9 +44,10 @@ class LockPlan:
         if not _list_tables(query).issuperset(self.locks):
             query = self.query  # a value has a subquery
         try:
-            return compile_query(query, AccessPlanner(), self.parameter_count, self.zone, locks=self.locks)
+            program = compile_query(query, AccessPlanner(), self.parameter_count, self.zone, locks=self.locks)
         except NeedsDuckDB:
             return None
+        return program if all(site.is_pure for site in program.functions) else None
 
     @cached_property
     def ranges(self) -> tuple[RowProgram | None, list[TableSource]]:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
 
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, SuppliedSource
-from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Expr, Query, Source, TableSource
+from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Comparison, Expr, Query, Source, TableSource
 from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Register
-from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
+from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler, find_origin
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.lower.rows.searches import Counted, compile_search, describe_reading
 from aurora_mysql.sql.plan.covering import (
@@ -106,11 +106,17 @@ class LoopCompiler:
         loop, compiler, code = loops[0], self._compiler, self._code
         cursor = None if loop.search is None else code.make_cursor()
 
+        # As in MySQL's hash join, a key with effects is computed once for each outer row.
+        keys = [key for key in self._list_volatile_keys(loop) if key not in compiler.known]
+        compiler.known.update({key: compiler.compile(key) for key in keys})
+
         def emit_rest() -> None:
             was_repeated = compiler.is_repeated
             compiler.is_repeated |= loop.search is None or not loop.search.is_one_row
             with code.skippable() as end:
                 compiler.jump_unless(loop.filters, end)
+                for key in keys:
+                    compiler.known.pop(key, None)
                 if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
                     code.emit("LockMatch", cursor, end)
                 self._emit_loops(loops[1:], body, wanted)
@@ -149,10 +155,23 @@ class LoopCompiler:
         else:
             raise NeedsDuckDB
 
+    def _list_volatile_keys(self, loop: Loop) -> Iterator[Expr]:
+        """Yield the values of outer rows that call a function with effects, and are compared with the loop's rows."""
+        dependencies, merged = self._compiler.planner.dependencies, self._compiler.merged
+        for test in loop.filters:
+            if isinstance(test, Comparison) and VOLATILE in (inputs := dependencies.find_all([test], merged)):
+                for side in test.operands if loop.source in dict(inputs) else ():
+                    owners = dict(dependencies.find_all([side], merged))
+                    is_outer = len(owners) > 1 and loop.source not in owners
+                    if is_outer and VOLATILE[0] in owners and not dependencies.has_volatile_builtin(side):
+                        yield find_origin(side)
+
     def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
         compiler, code = self._compiler, self._code
         if isinstance(source, DerivedSource):
             inputs = compiler.planner.dependencies.find(source.query)
+            if compiler.planner.dependencies.is_constant_with_effects(source.query):
+                return compiler.fill_once(query or source.query)
             # A CTE is computed once, even with RAND().
             may_change = bool(inputs - {VOLATILE} if source.readers else inputs)
         else:

@@ -60,6 +60,7 @@ class RowProgram:
         is_repeatable: DuckDB returns the same rows in the same order, so rows can be sent before the program halts.
         is_dump: it returns columns of all rows of one table, in the order in which it reads them.
         functions: its calls of stored functions.
+        has_effects: its requests may have effects, which must be undone before the query starts again.
     """
 
     native: _native.Program
@@ -71,6 +72,7 @@ class RowProgram:
     is_repeatable: bool = False
     is_dump: bool = False
     functions: tuple[FunctionSite, ...] = ()
+    has_effects: bool = False
 
     def __sizeof__(self) -> int:
         return self.size_bytes

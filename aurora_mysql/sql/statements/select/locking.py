@@ -19,6 +19,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 from aurora_mysql.sql.bind.target_rows import select_keys
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
+from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows
 from aurora_mysql.sql.context.session import SessionContext
@@ -26,6 +27,7 @@ from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_w
 from aurora_mysql.sql.lower.rows.attempt import Found
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.run.effects_mark import EffectsMark
 from aurora_mysql.sql.run.row_runner import try_run
 from aurora_mysql.sql.run.stored_call_runner import StoredCallRunner
 from aurora_mysql.sql.run.system_table_scan import load_system_tables
@@ -118,11 +120,13 @@ async def lock_rows(
     calls = StoredCallRunner(rows, ctx, tx, services)
     for _ in range(MAX_ROUNDS):
         seen_lsns = [get_last_lsn(tx, table) for table in rows.tables]
+        effects = EffectsMark(Run(ctx, tx, params), has_effects=bool(rows.stored_calls))
         result: Found | QueryResult | None = await try_run(rows.program, ctx, tx, params, latest=True)
         if result is None:
             relations = await load_system_tables(rows.relations, ctx, services)
             find = partial(run_query, tx, rows.sql, tables=rows.tables, latest=True, relations=relations)
             result = await calls.run_until_resolved(params, find)
+        await effects.undo()  # The query for the result calls the functions again.
         candidates = await rows.in_key_order(result.rows)
         if clause.skip_locked:
             return await _lock_free_rows(rows, candidates, clause, tx, limit)

@@ -33,7 +33,7 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, pending_nodes
+from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, impure_functions, pending_nodes
 from aurora_mysql.sql.type_rules import types
 
 #: Plans a query, given its tree and the context: `planner.plan_select`, which imports this module.
@@ -60,6 +60,8 @@ class FilledTable:
         self.outputs = [OutputColumn(name, types.from_column_type(kind)) for name, kind in columns]
         self.columns = [(f"c{number}", kind) for number, (_, kind) in enumerate(columns, 1)]
         self.single = single
+        #: The row executor may read the rows too.
+        self.has_row_form = False
         self.current_rows: list[tuple[Any, ...]] = []
 
     def __deepcopy__(self, memo: object) -> FilledTable:
@@ -156,6 +158,7 @@ def materialize(select: exp.Select, plan_ctx: PlanContext, planner: Planner) -> 
         query.set("with_", with_)
     outputs = describe_query(plan_ctx.track_temporary(query.copy()), plan_ctx)
     table = MaterializedSubquery(planner(query, plan_ctx), outputs, single=select.args.get("from_") is None)
+    table.has_row_form = bool(impure_functions([select], plan_ctx))
     select.meta["filled"] = table
     return table
 
@@ -206,6 +209,8 @@ def _runs_before_statement(select: exp.Select, variables: set[str], plan_ctx: Pl
         return False
     if isinstance(owner, exp.CTE) and any(table.name == owner.alias for table in select.find_all(exp.Table)):
         return False  # it may be the recursive part
+    if isinstance(owner, exp.CTE) and impure_functions([select], plan_ctx):
+        return True  # its readers share the calls
     reads = (part.name.lower() in variables for part in pending_nodes(select) if isinstance(part, exp.Parameter))
     has_rows = select.args.get("from_") is not None
     return Effects.try_find(select, plan_ctx, has_rows=has_rows) is not None or (is_branch and any(reads))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence, Sized
+from dataclasses import replace
 from functools import partial
 
 from sqlglot import exp
@@ -97,6 +98,10 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
         written = bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx)
         if rules is not None and state is None:
             locks = compile_statement(written, for_rows=not count_all, locks=rules).locks
+        elif rules is not None and state is not None and state.has_calls:
+            copy, own_state = plan_ctx.track_temporary(ast.copy()), plan_ctx.track_temporary(replace(state))
+            divided = bind_statement(copy, plan_ctx, state=own_state)
+            locks = compile_statement(divided, for_rows=not count_all, locks=rules).locks
         skipping, rules, limits_locks = True, None, not reads_all_rows(ast)
         if (locked := find_rows_to_lock(ast, written, clause)) is not None:
             hidden, locked_keys = _identify_locked_rows(ast, locked.targets)

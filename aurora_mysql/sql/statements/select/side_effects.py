@@ -8,15 +8,13 @@ from dataclasses import dataclass
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Routine
-from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, TESTS_EACH_ROW
+from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.parse.parentheses import conjuncts
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.routines.function import is_pure, user_variables_of
-
-_SEARCHES = exp.EQ, exp.NullSafeEQ, exp.In, exp.Between, exp.LT, exp.LTE, exp.GT, exp.GTE
 
 
 def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
@@ -69,18 +67,6 @@ def has_effects(node: exp.Expression, plan_ctx: PlanContext) -> bool:
     return is_found or bool(impure_functions([node], plan_ctx))
 
 
-def _list_leading_columns(statement: exp.Expression, plan_ctx: PlanContext) -> set[str]:
-    """Return the lower-case name of each index's first column, if the statement reads a single table."""
-    owner = statement.args.get("from_") if isinstance(statement, exp.Select) else statement
-    node = None if owner is None else owner.this
-    if not isinstance(node, exp.Table) or node.args.get("joins"):
-        return set()
-    if any(map(statement.args.get, ("joins", "using", "with_"))):
-        return set()
-    table = plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name)
-    return set() if table is None else {index.columns[0].lower() for index in table.indexes if index.columns[0]}
-
-
 def _is_called_per_row(node: exp.Expression, plan_ctx: PlanContext) -> bool:
     """Return True for a condition's call with effects, unless it is deterministic and has constant arguments."""
     if (routine := called_function(node, plan_ctx)) is None or is_pure(routine, plan_ctx.catalog):
@@ -88,32 +74,27 @@ def _is_called_per_row(node: exp.Expression, plan_ctx: PlanContext) -> bool:
     return not routine.deterministic or node.find(exp.Column) is not None
 
 
-def _mark_row_tests(statement: exp.Expression, plan_ctx: PlanContext) -> list[exp.Expression]:
-    """Mark and return the terms of WHERE that call a function with effects, if another term searches an index.
-
-    Without such a search, the ordinary query would return and lock the whole table.
-    """
-    where, tests, others = statement.args.get("where"), list[exp.Expression](), list[exp.Expression]()
-    # Only DuckDB has all aggregates and windows, and the ordinary query of SKIP LOCKED needs its LIMIT.
-    needs_duckdb = any(map(statement.args.get, ("group", "having"))) or any(
-        isinstance(part, exp.Window | exp.MatchAgainst)
-        or (is_aggregate(part) and not isinstance(part, exp.Count | exp.Sum | exp.Min | exp.Max))
+def _list_row_tests(statement: exp.Expression, plan_ctx: PlanContext) -> list[exp.Expression]:
+    """Return the terms of WHERE whose calls with effects can alternate with the statement's values."""
+    # Only DuckDB has all aggregates and windows, and SKIP LOCKED and NOWAIT must lock no further rows.
+    if (where := statement.args.get("where")) is None or any(
+        isinstance(part, exp.Window)
+        or (is_aggregate(part) and call_name(part) not in ("count", "sum", "min", "max"))
         or (isinstance(part, exp.Lock) and part.args.get("wait") is not None)
         for part in pending_nodes(statement)
-    )
-    if where is None or needs_duckdb:
+    ):
         return []
-    for term in conjuncts(where.this):
-        has_call = any(_is_called_per_row(part, plan_ctx) for part in pending_nodes(term))
-        (tests if has_call and term.find(exp.Query) is None else others).append(term)
-    operands = (part for term in others if isinstance(term, _SEARCHES) for part in term.iter_expressions())
-    searched = {part.name.lower() for part in operands if isinstance(part, exp.Column)}
-    if searched.isdisjoint(_list_leading_columns(statement, plan_ctx)):
-        return []
-    for part in (part for term in tests for part in pending_nodes(term)):
-        if _is_called_per_row(part, plan_ctx):
-            (part.expression if isinstance(part, exp.Dot) else part).meta[TESTS_EACH_ROW] = True
-    return tests
+    nodes = ((term, term.walk(prune=lambda part: isinstance(part, exp.Query))) for term in conjuncts(where.this))
+    return [term for term, parts in nodes if any(_is_called_per_row(part, plan_ctx) for part in parts)]
+
+
+def _list_variables(functions: Iterable[Routine], plan_ctx: PlanContext) -> set[str]:
+    return {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}
+
+
+def _list_calls(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> list[exp.Expression]:
+    calls = (part for node in nodes for part in pending_nodes(node) if called_function(part, plan_ctx))
+    return [part.expression if isinstance(part, exp.Dot) else part for part in calls]
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,31 +108,37 @@ class Effects:
 
     @staticmethod
     def try_find(statement: exp.Expression, plan_ctx: PlanContext, *, has_rows: bool = True) -> Effects | None:
-        """Return the effects of a SELECT, UPDATE or DELETE, or None if DuckDB alone gives MySQL's result."""
+        """Return the effects of a SELECT, UPDATE or DELETE, or None if one query gives MySQL's result."""
         if not has_effects(statement, plan_ctx):
             return None
         variables = assigned_names(statement)
-        functions = impure_functions([*statement.expressions, *_mark_row_tests(statement, plan_ctx)], plan_ctx)
-        shared = {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}
+        parts = [*statement.expressions, *(statement.args.get("windows") or ())]
+        tests = _list_row_tests(statement, plan_ctx)
+        named = {part.name.lower() for part in pending_nodes(statement) if isinstance(part, exp.Parameter)}
+        # The query itself calls the functions of its conditions, unless other expressions may depend on those calls.
+        if _list_calls(parts, plan_ctx) or named & _list_variables(impure_functions(tests, plan_ctx), plan_ctx):
+            parts += tests
+        functions = impure_functions(parts, plan_ctx)
+        shared = _list_variables(functions, plan_ctx)
         items = statement.expressions if isinstance(statement, exp.Select) else []
         stores_id = any(_stores_insert_id(part) for item in items for part in pending_nodes(item))
         if not variables and not stores_id and not (functions and (has_rows or shared)):
             return None
+        parts += [one for one in statement.iter_expressions() if one.arg_key in ("group", "having", "order")]
+        for call in _list_calls(parts, plan_ctx) if functions else ():
+            call.meta[STATEFUL_CALL] = True
         plan_ctx.assigned_variables |= variables | shared
         return Effects(plan_ctx, frozenset(variables | shared), bool(functions))
 
     def is_stateful(self, node: exp.Expression) -> bool:
         """Return True if `node`, a value, must be evaluated row by row."""
-        return self.is_stateful_condition(node) or any(
-            _stores_insert_id(part) or (self.has_calls and called_function(part, self.plan_ctx))
-            for part in pending_nodes(node)
-        )
+        return self.is_stateful_condition(node) or any(map(_stores_insert_id, pending_nodes(node)))
 
     def is_stateful_condition(self, node: exp.Expression) -> bool:
-        """Return True if `node` depends on a variable that changes or has a marked call. DuckDB handles the others."""
+        """Return True if `node` depends on a variable that changes or has a marked call."""
         return any(
             (isinstance(part, exp.Parameter) and part.name.lower() in self.variables)
             or (isinstance(part, exp.Column) and READS_NEW_VALUE in part.meta)
-            or (isinstance(part, exp.Anonymous) and TESTS_EACH_ROW in part.meta)
+            or (isinstance(part, exp.Anonymous) and STATEFUL_CALL in part.meta)
             for part in pending_nodes(node)
         )

@@ -334,6 +334,44 @@ def test_a_lock_wait_repeats_no_effect(run, other):
     assert run("SELECT n FROM log") == [(1,), (10,), (2,), (50,)]
 
 
+def test_a_query_that_starts_again_undoes_its_effects(run, other):
+    run(NOTE, "SET @calls = 0")
+    run("""CREATE FUNCTION claim(a INT) RETURNS INT BEGIN
+        SET @calls = @calls + 1; DO GET_LOCK('claim', 0); RETURN note(a); END""")
+    other("BEGIN", "UPDATE items SET n = 50 WHERE id = 2")
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(run, "DELETE FROM items WHERE claim(n) > 40")
+        wait_for(lambda: list_waiters(run.server), 30, "the lock wait")
+        other("COMMIT")
+        waiting.result()
+    assert run("SELECT n FROM log") == [(10,), (50,), (30,)]
+    assert run("SELECT @calls, RELEASE_ALL_LOCKS(), SUM(n) FROM items") == [(3, 3, 40)]
+
+
+def test_duckdb_takes_a_query_over_without_its_effects(run, monkeypatch):
+    run(NOTE, "INSERT INTO items VALUES " + ", ".join(f"({key}, 1)" for key in range(4, 101)))
+    monkeypatch.setattr("aurora_mysql.sql.run.row_runner._MAX_TERM_WORK", 3000)
+    assert run("SELECT COUNT(*) FROM items WHERE note(id)") == [(100,)]
+    assert run("SELECT COUNT(*), SUM(n), MIN(id) > 1 FROM log") == [(100, 5050, 1)]
+
+
+def test_the_search_for_rows_to_lock_leaves_no_effect(run):
+    run(NOTE, "SET aurora_memory_plans = OFF, transaction_isolation = 'READ-COMMITTED'")
+    assert run("SELECT id FROM items WHERE note(n) = 21 FOR UPDATE") == [(2,)]
+    assert run("SELECT n FROM log") == [(10,), (20,), (30,)]
+
+
+def test_a_named_window_has_effects_with_duckdb_too(run):
+    run(NOTE, "SET aurora_memory_plans = OFF")
+    assert run("SELECT RANK() OVER w FROM items WINDOW w AS (ORDER BY note(n))") == [(1,), (2,), (3,)]
+
+
+def test_a_deterministic_function_with_effects_locks_only_the_row_that_it_names(run, other):
+    run(NOTE.replace("INT BEGIN", "INT DETERMINISTIC BEGIN"), "BEGIN", "DELETE FROM items WHERE id = note(0 + 1)")
+    assert other("SELECT n FROM items WHERE id IN (1, 3) FOR UPDATE NOWAIT") == [(10,), (30,)]
+    assert (run("SELECT id FROM items"), run("SELECT n FROM log")) == ([(1,), (3,)], [(1,)])
+
+
 def test_the_core_computes_the_arguments_of_a_call(run):
     run("CREATE PROCEDURE span(a DATETIME, k INT, b DATETIME, j JSON) SELECT DATEDIFF(a, b), k, j")
     call = "CALL span(NOW(), {}, NOW() - INTERVAL {} DAY, JSON_ARRAY(1))"

@@ -1,0 +1,40 @@
+"""Test that the row executor runs stored functions with effects in every clause, and calls them as MySQL does.
+
+function_effects.jsonl has the rows and the arguments of the calls that MySQL 8.0 gave, and `own_calls` where this
+server's differ. They are not golden cases, because those also run in DuckDB, which makes other calls.
+"""
+
+import json
+from pathlib import Path
+
+from tests.support.local_server import query, run_local_server
+
+SETUP = [
+    "CREATE TABLE t (id INT PRIMARY KEY, k INT, n INT, KEY (k))",
+    "CREATE TABLE u (id INT PRIMARY KEY, m INT)",
+    "CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY, n INT)",
+    "INSERT INTO t VALUES (1, 7, 10), (2, 7, 20), (3, 8, 30), (4, 9, 40)",
+    "INSERT INTO u VALUES (1, 100), (2, 200), (5, 500)",
+    "CREATE FUNCTION f(a INT) RETURNS INT BEGIN INSERT INTO log (n) VALUES (a); RETURN a; END",
+    "CREATE FUNCTION fixed_f(a INT) RETURNS INT DETERMINISTIC BEGIN INSERT INTO log (n) VALUES (a); RETURN a; END",
+    "CREATE FUNCTION pure(a INT) RETURNS INT DETERMINISTIC RETURN a",
+    "CREATE FUNCTION keep(a INT) RETURNS INT BEGIN SET @kept = a; RETURN a; END",
+    "CREATE VIEW computed AS SELECT id, f(n) AS r FROM t",
+    "CREATE VIEW filtered AS SELECT id, n FROM t WHERE f(n) > 10",
+    "SET @kept = 0",
+]
+DUCKDB_STATUS = "SHOW GLOBAL STATUS LIKE 'Aurora_duckdb_%'"
+
+
+def test_rows_and_calls_match_mysql_without_duckdb(tmp_path):
+    cases = map(json.loads, Path(__file__).with_name("function_effects.jsonl").read_text().splitlines())
+    with run_local_server(tmp_path) as server, server.connect(database="d") as connection:
+        for sql in (*SETUP, "SELECT f(1), fixed_f(1)", "SELECT * FROM t, u"):
+            query(connection, sql)
+        for case in cases:
+            query(connection, "DELETE FROM log")
+            sql, before = case["sql"], query(connection, DUCKDB_STATUS)
+            assert [list(map(str, row)) for row in query(connection, sql)] == case["rows"], sql
+            assert query(connection, DUCKDB_STATUS) == before, sql
+            calls = [n for (n,) in query(connection, "SELECT n FROM log ORDER BY id")]
+            assert calls == case.get("own_calls", case["calls"]), sql
