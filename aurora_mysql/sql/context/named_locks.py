@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner
+from aurora_mysql.engine.state import EngineState
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Value
@@ -22,7 +23,7 @@ def _resource(name: Value) -> tuple[str, str]:
     return "n", text.lower()
 
 
-def session_owner(engine: Engine, ctx: SessionContext) -> LockOwner:
+def session_owner(engine: EngineState, ctx: SessionContext) -> LockOwner:
     """Return the owner of the session's locks that outlive its transactions, creating it on first use."""
     if ctx.lock_owner is None:
         ctx.lock_owner = engine.locks.create_owner(ctx)
@@ -54,7 +55,7 @@ async def get_lock(engine: Engine, ctx: SessionContext, name: Value, timeout: Va
     return 1
 
 
-def release_lock(engine: Engine, ctx: SessionContext, name: Value) -> int | None:
+def release_lock(engine: EngineState, ctx: SessionContext, name: Value) -> int | None:
     """Release the lock once. Return 1 on success, 0 if another session holds it, or None if it is free."""
     resource = _resource(name)
     depth = ctx.named_locks.get(resource[1], 0)

@@ -85,6 +85,8 @@ class PlanContext:
     bound_queries: list[tuple[Any, Any]] | None = field(default=None, kw_only=True)
     #: A query of `bound_queries` reads a whole table or index.
     scans_table: bool = field(default=False, kw_only=True)
+    #: The user variables whose types are a part of the plan's cache key.
+    typed_variables: frozenset[str] = field(default=frozenset(), kw_only=True)
     #: The number and message of each warning about optimizer hints, which every execution repeats.
     hint_warnings: tuple[tuple[int, str], ...] = field(default=(), kw_only=True)
 

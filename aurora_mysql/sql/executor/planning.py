@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import fields, replace
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
+from aurora_mysql.sql.bind.operations.variables import find_variable_type
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
@@ -218,11 +220,15 @@ class Planning:
             plan_ctx = self.context(ctx, statement.text, ())
             return self._cache_plan(plan_ctx, _build_plan(None, statement, plan_ctx), None), plan_ctx.params
         shape = parameterize(statement)
-        key = (shape.key, shape.rewrites_literals, levels, *self.environment(ctx))
+        variables = _list_variable_types(ctx, statement)
+        key = (shape.key, shape.rewrites_literals, levels, *self.environment(ctx), *variables)
         cached = self._plans.get(key, shape.params, statement)
         if cached is None:
             plan_ctx = self.context(ctx, statement.text, shape.params)
+            plan_ctx.typed_variables = frozenset(name.lower() for name, _ in variables)
             cached = self._cache_plan(plan_ctx, _build_plan(shape, statement, plan_ctx), key)
+            if variables:
+                cached.plan.cacheable = False  # The keys of the other caches lack the types.
         return cached, shape.params
 
     async def split_in_thread(self, ctx: SessionContext, sql: str, mode: SqlMode | None = None) -> list[Statement]:
@@ -328,6 +334,15 @@ class Planning:
         if len(cached.allowed_for) >= MAX_CACHED_CHECKS:
             cached.allowed_for.clear()  # most entries are for older catalog versions
         cached.allowed_for.add(check_key)
+
+
+def _list_variable_types(ctx: SessionContext, statement: Statement) -> list[tuple[str, object]]:
+    """Return the name and type of a query's user variables. Those from INTO on are left out, since INTO only writes."""
+    if statement.type != "SELECT" or "@" not in statement.text:
+        return []
+    tokens = takewhile(lambda token: token.upper() != "INTO", statement.tokens)
+    names = [token[1:] for token in tokens if token.startswith("@") and token[1:].isidentifier()]
+    return [(name, t) for name in names if (t := find_variable_type(ctx.user_variables.get(name.lower()))) is not None]
 
 
 def _parameterize_and_hash(statement: Statement) -> Fingerprint:

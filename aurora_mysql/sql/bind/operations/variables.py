@@ -64,6 +64,13 @@ def _bind_variable(binder: Binder, operation: str, value: Any, read: SessionSour
     return bind_session_value(operation, read, t, is_long=t.textual)
 
 
+def find_variable_type(value: Value) -> SqlType | None:
+    """Return the type of a variable, or None if a plan that reads it may depend on more than that type."""
+    if isinstance(value, Decimal) and len(value.as_tuple().digits) > types.MAX_DIGITS:
+        return None
+    return None if isinstance(value, int) and not -(2**63) <= value < 2**64 else value_type(value)
+
+
 @binds(exp.SessionParameter)
 def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) -> BoundExpr:
     variables, name = binder.context.plan_ctx.services.variables, node.name.lower()
@@ -78,7 +85,8 @@ def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) 
 def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundExpr:
     """Bind ``@name``. As in MySQL, a variable that the statement assigns keeps the type that it had before."""
     plan_ctx, name = binder.context.plan_ctx, node.name.lower()
-    value, binder.context.cacheable = plan_ctx.ctx.user_variables.get(name), False
+    value = plan_ctx.ctx.user_variables.get(name)
+    binder.context.cacheable &= name in plan_ctx.typed_variables and name not in plan_ctx.assigned_variables
     if name not in plan_ctx.assigned_variables:
         return _bind_variable(binder, node.key, value, lambda ctx, tx: ctx.user_variables.get(name))
     t = value_type(value)

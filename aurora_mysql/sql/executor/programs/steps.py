@@ -14,6 +14,7 @@ from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReas
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
 from aurora_mysql.sql.executor.command_output import ResultFormat, describe_output
 from aurora_mysql.sql.executor.commands import build_command, find_max_byte, wrap_program
+from aurora_mysql.sql.executor.hints import read_hints
 from aurora_mysql.sql.executor.planning import Planning
 from aurora_mysql.sql.executor.programs.current_user import inline_in_value, inline_in_write
 from aurora_mysql.sql.lower.rows.program import RowProgram
@@ -176,7 +177,8 @@ class StepCompiler:
         ctx, planning = self._ctx, self._planning
         words = {token.strip("`").replace("``", "`").lower() for token in statement.tokens}
         uses_temporary = any(name.lower() in words for _, name in ctx.temporary.tables)
-        require(self._compiled.uses_tables and not uses_temporary and not statement.hints, PythonReason.SESSION_STATE)
+        changes_session = bool(statement.hints) and read_hints(statement).changes_session
+        require(self._compiled.uses_tables and not uses_temporary and not changes_session, PythonReason.SESSION_STATE)
         typed = try_bind_parameters(statement, self._mark, has_rows=self._variables.rows is not None)
         if typed is None:
             raise NotNativeError(PythonReason.DATA_TYPE)

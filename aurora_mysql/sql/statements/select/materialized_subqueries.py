@@ -29,6 +29,7 @@ from aurora_mysql.sql.compiler.queries import describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.functions.aggregates import contains_aggregate
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
@@ -209,11 +210,28 @@ def _runs_before_statement(select: exp.Select, variables: set[str], plan_ctx: Pl
         return False
     if isinstance(owner, exp.CTE) and any(table.name == owner.alias for table in select.find_all(exp.Table)):
         return False  # it may be the recursive part
+    if not is_branch and not variables and _is_read_in_part(select, plan_ctx):
+        return False
     if isinstance(owner, exp.CTE) and impure_functions([select], plan_ctx):
         return True  # its readers share the calls
     reads = (part.name.lower() in variables for part in pending_nodes(select) if isinstance(part, exp.Parameter))
     has_rows = select.args.get("from_") is not None
     return Effects.try_find(select, plan_ctx, has_rows=has_rows) is not None or (is_branch and any(reads))
+
+
+def _is_read_in_part(select: exp.Select, plan_ctx: PlanContext) -> bool:
+    """Return True for a table with stored functions that is merged like a view into a query of only some rows."""
+    clauses = {name for name, value in select.args.items() if value}
+    if "from_" not in clauses or clauses - {"expressions", "from_", "joins", "where"}:
+        return False
+    if not impure_functions([select], plan_ctx) or any(map(contains_aggregate, select.expressions)):
+        return False
+    root, readers = select.root(), [select.parent_select]
+    if isinstance(cte := select.parent, exp.CTE):
+        readers = [table.parent_select for table in root.find_all(exp.Table) if table.name.lower() == cte.alias.lower()]
+    if len(readers) != 1 or readers[0] is None or root.find(exp.Parameter) or select.find(exp.Window):
+        return False
+    return any(map(readers[0].args.get, ("where", "joins", "limit")))
 
 
 def list_visible_ctes(select: exp.Select) -> exp.With | None:

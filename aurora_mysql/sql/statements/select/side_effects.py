@@ -84,8 +84,12 @@ def _list_row_tests(statement: exp.Expression, plan_ctx: PlanContext) -> list[ex
         for part in pending_nodes(statement)
     ):
         return []
-    nodes = ((term, term.walk(prune=lambda part: isinstance(part, exp.Query))) for term in conjuncts(where.this))
-    return [term for term, parts in nodes if any(_is_called_per_row(part, plan_ctx) for part in parts)]
+    outer = where.find_ancestor(exp.Select)
+    return [
+        term
+        for term in conjuncts(where.this)
+        if any(_is_called_per_row(part, plan_ctx) and part.parent_select is outer for part in pending_nodes(term))
+    ]
 
 
 def _list_variables(functions: Iterable[Routine], plan_ctx: PlanContext) -> set[str]:
@@ -111,6 +115,8 @@ class Effects:
         """Return the effects of a SELECT, UPDATE or DELETE, or None if one query gives MySQL's result."""
         if not has_effects(statement, plan_ctx):
             return None
+        for call in _list_calls([statement], plan_ctx):
+            call.meta.pop(STATEFUL_CALL, None)  # a subquery that runs by itself has the marks of its statement
         variables = assigned_names(statement)
         parts = [*statement.expressions, *(statement.args.get("windows") or ())]
         tests = _list_row_tests(statement, plan_ctx)

@@ -9,6 +9,7 @@ import pymysql
 import pytest
 from pymysql.constants.SERVER_STATUS import SERVER_STATUS_IN_TRANS
 
+from aurora_mysql.sql.executor import planning
 from aurora_mysql.sql.executor.executor import Executor
 from tests.support.cluster import wait_for
 from tests.support.local_server import query, run_local_server
@@ -364,6 +365,25 @@ def test_the_search_for_rows_to_lock_leaves_no_effect(run):
 def test_a_named_window_has_effects_with_duckdb_too(run):
     run(NOTE, "SET aurora_memory_plans = OFF")
     assert run("SELECT RANK() OVER w FROM items WINDOW w AS (ORDER BY note(n))") == [(1,), (2,), (3,)]
+
+
+def test_a_statement_with_hints_runs_in_the_core(run):
+    run("CREATE INDEX by_n ON items (n)", "UPDATE items SET n = 40 WHERE id = 1")
+    for hint, first in ("INDEX", 2), ("NO_INDEX", 1):
+        run(f"CREATE PROCEDURE p{first}(a INT) SELECT /*+ {hint}(items by_n) */ id FROM items WHERE n > a LIMIT 1")
+        assert run.run_natively(f"CALL p{first}(5)") == [[(first,)], []]
+
+
+def test_a_query_of_user_variables_is_planned_once_for_each_type(run, other, monkeypatch):
+    texts, build = [], planning._build_plan
+    monkeypatch.setattr(planning, "_build_plan", lambda *given: texts.append(given[1].text) or build(*given))
+    run("CREATE PROCEDURE show_out() SELECT @out AS shown")
+    values = [None] * 4 + [1, 2, "a", "long", Decimal("1.5"), Decimal("2.5"), Decimal("1.25"), None, 3]
+    for value in *values, Decimal("1" * 50), Decimal("2" * 50):
+        run(f"SET @out = {run.connection.escape(value)}")
+        assert run("SELECT @out") == run("CALL show_out()") == [(value,)]
+        assert other("SELECT @out") == [(None,)]
+    assert texts.count("SELECT @out") == 7
 
 
 def test_a_deterministic_function_with_effects_locks_only_the_row_that_it_names(run, other):
