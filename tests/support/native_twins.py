@@ -15,7 +15,7 @@ from aurora_mysql.session.mysql.protocol import constants
 from tests.support.local_server import LocalServer, query, run_local_server
 from tests.support.raw_client import RawClient
 
-Literal = int | float | str | bytes | Decimal | dt.date | None
+Literal = int | float | str | bytes | Decimal | dt.date | dt.timedelta | None
 _OK, _END, _ERROR = 0, 0xFE, 0xFF
 
 
@@ -79,6 +79,10 @@ def _encode_parameters(values: Sequence[Literal]) -> bytes:
         elif isinstance(value, dt.datetime):
             types += bytes([constants.TYPE_DATETIME, 0])
             data += struct.pack("<BH5BI", 11, *value.timetuple()[:6], value.microsecond)
+        elif isinstance(value, dt.timedelta):
+            clock = (dt.datetime.min + abs(value)).timetuple()[3:6]
+            types += bytes([constants.TYPE_TIME, 0])
+            data += struct.pack("<2BI3BI", 12, value.days < 0, abs(value).days, *clock, abs(value).microseconds)
         elif isinstance(value, dt.date):
             types += bytes([constants.TYPE_DATE, 0])
             data += struct.pack("<BH2B", 4, *value.timetuple()[:3])

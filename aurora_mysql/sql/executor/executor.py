@@ -32,7 +32,7 @@ from aurora_mysql.sql.executor.caches.text_cache import (
 )
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
-from aurora_mysql.sql.executor.long_statements import try_read_sample
+from aurora_mysql.sql.executor.long_statements import is_worth_folding, try_read_sample
 from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS, TOKEN_THRESHOLD
@@ -50,7 +50,7 @@ from aurora_mysql.sql.parse.grammar.statements import check_parameters
 from aurora_mysql.sql.parse.portability.scan import find_form_warnings
 from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
-from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS, Cut
+from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.parse.trees import Node
@@ -90,11 +90,11 @@ class Executor(SessionOperations):
     async def execute(self, ctx: SessionContext, sql: str) -> AsyncIterator[Result]:
         """Yield one result per statement in `sql`."""
         long = len(sql) > LONG_SQL_THRESHOLD
-        if len(sql) > LONGEST_CHARS and cut(sql) is None:
+        if is_worth_folding(sql):
             read_whole = partial(self.planning.read_statement, ctx, sql, ctx.settings.sql_mode)
             sample = await try_read_sample(ctx, sql, read_whole, in_thread=long)
             if sample is not None:
-                yield await self.run(ctx, sample)
+                yield await self.run(ctx, sample, text=sql)
                 return
         statements = await self.planning.split_in_thread(ctx, sql) if long else self.planning.split(ctx, sql)
         if not statements:
@@ -362,7 +362,7 @@ class Executor(SessionOperations):
                 with using_wide_decimals(ctx, user_variables, warning_count):
                     return await self._plan_and_run(ctx, statement, None)
             self._allow_rerun(ctx, result, lambda: statement)
-            if text is not None and self.engine.catalog is catalog:
+            if text is not None and statement.sample is None and self.engine.catalog is catalog:
                 learn_text(self._text_cache, self.services, text, statement, cached, params, warnings)
             if len(cached.headings) > _WIDE_RESULT_THRESHOLD:
                 return await asyncio.to_thread(

@@ -19,6 +19,7 @@ from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.plan import Plan
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.cache_budget import CachedPlan
+from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.column_names import list_used_params
 from aurora_mysql.sql.parse.insert_rows import try_read_rows
@@ -36,8 +37,18 @@ from aurora_mysql.sql.statements.dml.update import UpdatePlan
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 
 _MAY_HAVE_RUNS = re.compile(r"\s*+(?:SELECT|WITH|UPDATE|DELETE|/\*|--|#)", re.IGNORECASE)
+#: A short text with more literals takes many times longer to plan than its sample.
+_MAX_UNFOLDED_LITERALS = 200
 
 ReadWhole = Callable[[], Awaitable[Statement]]
+
+
+def is_worth_folding(sql: str) -> bool:
+    """Return True for a text that the text cache can't hold, or that may have long lists."""
+    if len(sql) > LONGEST_CHARS:
+        return cut(sql) is None
+    found = cut(sql) if len(sql) > _MAX_UNFOLDED_LITERALS and _MAY_HAVE_RUNS.match(sql) else None
+    return found is not None and len(found.literals) > _MAX_UNFOLDED_LITERALS
 
 
 async def try_read_sample(ctx: SessionContext, sql: str, read_whole: ReadWhole, *, in_thread: bool) -> Statement | None:

@@ -34,6 +34,8 @@ from aurora_mysql.sql.run.supplied_rows import supply_rows
 _MAX_PASSES = 1000
 #: A program that only takes locks may do this much work, which is enough for about 200,000 rows.
 _MAX_LOCKING_WORK = 30_000_000
+#: One instruction sorts a whole list on the event loop, so this allows about 300,000 integers.
+_MAX_LIST_WORK = 200_000_000
 #: The number of rows that DuckDB may supply for a search: to a statement's own program, and to one that only locks.
 _MAX_SUPPLIED_ROWS = 5_000, 200_000
 #: The errors of locks and of KILL. Other errors of a program that only locks are left to the statement.
@@ -126,7 +128,7 @@ class _Runner:
             attempt = Attempt(program, self._run, list_literals(self._run.params), views, tx.engine.visible_lsn)
             if only_locks:
                 attempt.execution.set_work_limit(_MAX_LOCKING_WORK)
-            elif (list_work := get_list_work(self._run.params)) and all(views):
+            elif 0 < (list_work := get_list_work(self._run.params)) <= _MAX_LIST_WORK and all(views):
                 attempt.execution.allow_list_work(list_work)
             try:
                 await self._finish(attempt, _MAX_SUPPLIED_ROWS[only_locks])

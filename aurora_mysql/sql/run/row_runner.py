@@ -34,7 +34,10 @@ _SORTED_ROW_BYTES = 512
 #: A query with an inverted index or a stored function may do this much work, enough for about 100,000 short rows.
 _MAX_TERM_WORK = 30_000_000
 #: One instruction sorts a whole list. For lists with more work, that would block the event loop for too long.
-_MAX_INLINE_LIST_WORK = 2_000_000
+_MAX_INLINE_LIST_WORK = 3_000_000
+#: Such a query returns to a worker thread after its first requests, such as that for the time, which precede the sort.
+_EARLY_REQUESTS = 16
+_SCANNED_ROW_WORK = 40
 
 
 class RowRun:
@@ -54,10 +57,11 @@ class RowRun:
     async def advance(self) -> None:
         """Run until the attempt has found all rows, or has a batch of packets. Raises RestartInDuckDB."""
         attempt, tx, time_slice = self.attempt, self.tx, TimeSlice(self.ctx)
+        worker_steps = _EARLY_REQUESTS if get_list_work(attempt.run.params) > _MAX_INLINE_LIST_WORK else 0
         request: tuple[Requested, Row] | None = PAUSE, ()
         if attempt.has_packets:
             request = await attempt.step_on_worker()
-        elif get_list_work(attempt.run.params) <= _MAX_INLINE_LIST_WORK:
+        elif not worker_steps:
             request = attempt.step()
         if self._stored_tables and not self.execution.is_finished and not tx.snapshot_lsn:
             tx.handle.open_view()
@@ -76,7 +80,8 @@ class RowRun:
                 await attempt.call(target, arguments)
             if time_slice.is_over():
                 await time_slice.yield_now()
-            request = attempt.step()
+            worker_steps -= 1
+            request = (PAUSE, ()) if worker_steps > 0 else attempt.step()
         # A program that fetches rows has halted before its first batch, so it needs only one check.
         fetched, self._fetched = self._fetched, 0
         if fetched and fetched + self._stored_tables > 1 and may_have_mixed_states(tx, self._start_lsn):
@@ -116,7 +121,8 @@ async def start_run(
     if program.functions:
         hold_view(tx)
     views: list[TableView | None] = []
-    may_scan = encoder is not None and _is_large_dump(program, tx)
+    list_work = get_list_work(params)
+    may_scan = (encoder is not None and _is_large_dump(program, tx)) or _outweighs_scans(list_work, program, tx)
     for use in program.tables:
         views.append(await open_for_program(tx, use, latest=latest, may_scan=may_scan))
         if views[-1] is None and (latest or not use.is_fetched):
@@ -132,20 +138,28 @@ async def start_run(
     # Calls with effects take longer than finding their rows, and DuckDB would have to repeat them.
     if has_budget and not program.has_effects:
         attempt.execution.start_budget()
-        if list_work := get_list_work(params):
+        if list_work:
             attempt.execution.allow_list_work(list_work)
     if has_terms or program.functions:
         attempt.execution.set_work_limit(_MAX_TERM_WORK)
     return RowRun(program, attempt, tx, stored_tables=stored_tables)
 
 
+def _count_stored_rows(use: TableUse, tx: Transaction) -> int:
+    stored = tx.engine.row_store.table(use.table.id)
+    return 0 if stored is None or stored.copy is None else stored.copy.rows
+
+
+def _outweighs_scans(list_work: int, program: RowProgram, tx: Transaction) -> bool:
+    """Return True if passing a query's lists to DuckDB takes longer than scanning its tables in the row store."""
+    return list_work > 0 and list_work > _SCANNED_ROW_WORK * sum(_count_stored_rows(use, tx) for use in program.tables)
+
+
 def _is_large_dump(program: RowProgram, tx: Transaction) -> bool:
     """Return True if the row store has a query's rows in order, and DuckDB would have to sort them on disk."""
     if not program.is_dump or len(program.tables) != 1:
         return False
-    stored = tx.engine.row_store.table(program.tables[0].table.id)
-    rows = 0 if stored is None or stored.copy is None else stored.copy.rows
-    return rows * _SORTED_ROW_BYTES > tx.engine.options.memory_limit_bytes
+    return _count_stored_rows(program.tables[0], tx) * _SORTED_ROW_BYTES > tx.engine.options.memory_limit_bytes
 
 
 async def try_run(

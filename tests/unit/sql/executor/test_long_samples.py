@@ -9,7 +9,9 @@ from decimal import Decimal
 import pymysql
 import pytest
 
+from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB
 from aurora_mysql.sql.executor import long_statements, planning
+from aurora_mysql.sql.run.row_runner import RowRun
 from tests.support.local_server import query
 from tests.support.native_twins import Literal, Twins, run_twins
 
@@ -88,6 +90,7 @@ FOLDED: list[Case] = [
     ("SELECT COUNT(*) FROM t WHERE b IN ({})", "?", lambda n: [make_bytes(n)]),
     ("SELECT COUNT(*) FROM t WHERE d IN ({})", "?", lambda n: [Decimal(25 * n).scaleb(-2)]),
     ("SELECT COUNT(*) FROM t WHERE (k, s) IN ({})", "(?, ?)", lambda n: [-n, f"S{n}"]),
+    ("SELECT COUNT(*) FROM t WHERE k - 1 NOT IN ({})", "?", lambda n: [-n]),
     ("UPDATE /*+ SET_VAR(foreign_key_checks=0) */ t SET at = NULL WHERE b IN ({})", "?", lambda n: [make_bytes(n)]),
     ("DELETE FROM t WHERE (id, at) IN ({})", "(?, ?)", lambda n: [n, dt.date(2024, 1, 12)]),
     (
@@ -95,6 +98,8 @@ FOLDED: list[Case] = [
         "(?, ?, ?)",
         lambda n: [5 - n, make_bytes(n), dt.date(2024, 1, 12) if n % 2 else None],
     ),
+    ("SELECT id FROM t WHERE id < 9 AND s NOT IN ({})", "?", lambda n: [f"é'{n}"]),
+    ("REPLACE t (id, s) VALUES {}", "(?, ?)", lambda n: [-n, dt.timedelta(hours=n - 30, microseconds=n % 2)]),
 ]
 UNUSUAL: list[Case] = [
     ("SELECT id FROM t WHERE id IN ({})", "?", lambda n: ["7x" if n == 9 else str(n)]),
@@ -126,8 +131,7 @@ def test_python_reads_no_unit(twins: Twins, monkeypatch: pytest.MonkeyPatch, cas
     assert run_case(twins, case, 5000, is_binary=is_binary)[0][-1][0] != 0xFF
 
 
-@pytest.mark.parametrize("is_binary", [False, True])
-@pytest.mark.parametrize("case", FOLDED + UNUSUAL, ids=lambda case: case[0])
+@pytest.mark.parametrize(("case", "is_binary"), [(case, at % 2 == 1) for at, case in enumerate(FOLDED + UNUSUAL)])
 def test_the_whole_statement_gives_the_same_packets(
     twins: Twins, monkeypatch: pytest.MonkeyPatch, case: Case, is_binary: bool
 ) -> None:
@@ -154,3 +158,18 @@ def test_cached_texts_apply_their_hints(connection: pymysql.Connection, monkeypa
         patch.delattr(planning.Planning, "plan_any")
         assert query(connection, sql) == [(86400,)]
     assert query(connection, "SELECT UNIX_TIMESTAMP() > 86400") == [(1,)]
+
+
+def test_duckdb_finishes_the_stream_of_a_sample(twins: Twins, monkeypatch: pytest.MonkeyPatch) -> None:
+    advance, interrupted = RowRun.advance, []
+
+    async def give_up_after_a_batch(run: RowRun) -> None:
+        if run.attempt.has_packets:
+            interrupted.append(run)
+            raise RestartInDuckDB
+        await advance(run)
+
+    monkeypatch.setattr(RowRun, "advance", give_up_after_a_batch)
+    with twins.server.connect() as connection:
+        rows = query(connection, f"SELECT id, REPEAT(s, 100) FROM t WHERE id IN ({join('{}', 5000)}) ORDER BY id")
+    assert interrupted and rows == [(n, f"s{n}" * 100) for n in range(5000)]

@@ -32,7 +32,7 @@ const RESULT_VALUE_WORK: usize = 4;
 const MAX_OBJECT_WORK: usize = 3 * MAX_WORK;
 
 /// Python must read a long list for DuckDB, which then builds a hash table of it.
-const DUCKDB_WORK_PER_LIST_VALUE: usize = 200;
+const DUCKDB_WORK_PER_LIST_VALUE: usize = 300;
 const DUCKDB_WORK_PER_LIST_BYTE: usize = 4;
 
 /// Estimates how much the packed runs of a statement add to DuckDB's work.

@@ -14,6 +14,13 @@ use crate::value::{Kind, Value};
 
 /// Above this, several integers are equal to one double.
 const MAX_EXACT_DOUBLE: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;
+/// So many ranges are first sorted by abbreviations, because comparing their keys would miss the processor's cache.
+const MIN_PRESORTED_RANGES: usize = 256;
+
+/// Returns a number that sorts like the start of a key.
+fn abbreviate(key: &[u8]) -> u128 {
+    u128::from_be_bytes(std::array::from_fn(|at| key.get(at).copied().unwrap_or(0)))
+}
 
 /// Encodes normalized values of the first columns of an index.
 pub fn encode_key(index: &Index, values: &[Value]) -> Attempt<Vec<u8>> {
@@ -137,6 +144,9 @@ impl<'a> State<'a> {
             for prefix in self.list_prefixes(&scan.index, &range.prefix, true)? {
                 ranges.extend(self.make_range(&scan.index, prefix, range)?);
             }
+        }
+        if ranges.len() >= MIN_PRESORTED_RANGES {
+            ranges.sort_by_cached_key(|range| abbreviate(range.get_start()));
         }
         ranges.sort_by(|one, other| one.get_start().cmp(other.get_start()));
         if ranges.iter().any(|range| matches!(range, KeyRange::Between(..))) {

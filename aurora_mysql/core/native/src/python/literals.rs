@@ -15,6 +15,7 @@ use super::statement::StatementCache;
 use super::text_rows::{TextRows, run_contained};
 use crate::collation::has_only_bytes_up_to;
 use crate::exec::cost::estimate_list_work;
+use crate::exec::temporal::format_time;
 use crate::folding::{Limits, fold};
 use crate::literal_kinds::{classify, measure};
 use crate::literals::{KIND_MARK, Query};
@@ -75,7 +76,15 @@ struct LongStatement {
 }
 
 fn read_long_statement(sql: &[u8], values: Option<&[u8]>, max_byte: u8) -> Option<LongStatement> {
-    let (bound, arena) = (values.map(|row| Values(row).collect::<Vec<_>>()), Bump::new());
+    let arena = Bump::new();
+    // `sql/parse/bound_values.py` binds a TIME as this string.
+    let spell_time = |value| match value {
+        Value::Time(time_us) => {
+            Value::Text(arena.alloc_str(&format_time(time_us, if time_us % 1_000_000 == 0 { 0 } else { 6 })).as_bytes())
+        }
+        other => other,
+    };
+    let bound = values.map(|row| Values(row).map(spell_time).collect::<Vec<_>>());
     let is_valid = |_, value: Value| match value {
         Value::Text(text) => is_utf8(text) && has_only_bytes_up_to(text, max_byte),
         _ => true,
