@@ -42,8 +42,7 @@ def treat_writes_as_large(monkeypatch: pytest.MonkeyPatch, *, batch_rows: int = 
     monkeypatch.setattr(batched_lookups, "MIN_ROWS", 1)
     for module in (requests, insert, update):
         monkeypatch.setattr(module, "MANY_ROWS", 1)
-    for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
-        monkeypatch.setattr(executor, name, 40)
-    monkeypatch.setattr(executor, "cut", lambda _: None)
+    monkeypatch.setattr(executor, "LONG_SQL_THRESHOLD", 40)
+    monkeypatch.setattr(executor, "is_worth_folding", lambda sql: len(sql) > 40)
     monkeypatch.setattr(PlanContext, "uses_row_store", False)
     return used

@@ -14,7 +14,7 @@ import pytest
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import SystemVariables
-from aurora_mysql.sql.executor import executor, folded_writes, planning
+from aurora_mysql.sql.executor import executor, long_statements, planning
 from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.statements.dml import scanned_insert
@@ -112,7 +112,7 @@ async def run_random_script(seed: int, schema: SchemaSession) -> list[Any]:
 @pytest.fixture
 def by_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(planning, "try_read_token_rows", lambda _: None)
-    monkeypatch.setattr(folded_writes, "try_read_rows", lambda *_: None)
+    monkeypatch.setattr(long_statements, "try_read_rows", lambda *_: None)
 
 
 @pytest.fixture
@@ -131,9 +131,8 @@ def as_columns(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Counter[str]]:
 
             monkeypatch.setattr(kind, method, counted)
         monkeypatch.setattr(scanned_insert, "MIN_BATCH_ROWS", 2)
-        monkeypatch.setattr(executor, "cut", lambda _: None)
-        for name in ("LONG_SQL_THRESHOLD", "LONGEST_CHARS"):
-            monkeypatch.setattr(executor, name, 40)
+        monkeypatch.setattr(executor, "LONG_SQL_THRESHOLD", 40)
+        monkeypatch.setattr(executor, "is_worth_folding", lambda sql: len(sql) > 40)
         return used
 
     return switch
