@@ -25,6 +25,8 @@ pub struct Buffer<'a> {
     pub selected: usize,
     /// Once `find` has sorted the rows, the number of those without NULL in their key. They come first.
     pub complete_keys: Option<usize>,
+    /// Those keys, if each is one integer. A search among them follows no pointers.
+    pub integer_keys: Option<Vec<i64>>,
 }
 
 impl<'a> State<'a> {
@@ -73,7 +75,13 @@ impl<'a> State<'a> {
             ordering.unwrap_or(Ordering::Less)
         };
         let (sorted, unsure) = rows.split_at(if key.iter().any(Value::is_null) { 0 } else { complete });
-        let first = sorted.get(sorted.partition_point(|row| compare_with_key(row).is_lt()));
+        let first = match self.buffers[buffer].integer_keys.as_ref().zip(to_integer(key)) {
+            Some((keys, wanted)) => {
+                let at = keys.partition_point(|&other| other < wanted);
+                sorted.get(at).filter(|_| keys[at] == wanted)
+            }
+            None => sorted.get(sorted.partition_point(|row| compare_with_key(row).is_lt())),
+        };
         self.work += KEY_WORK + key.iter().map(Value::count_bytes).sum::<usize>() / BYTES_PER_WORK;
         let result = if let Some(row) = first.filter(|row| compare_with_key(row).is_eq()) {
             others.iter().zip(&row[key.len()..]).for_each(|(&at, value)| self.registers[at] = *value);
@@ -99,7 +107,12 @@ impl<'a> State<'a> {
         };
         let rows = &mut buffer.rows[..complete];
         require(rows.iter().all(|row| row[..width].iter().zip(rows[0]).all(is_alike)), Declined::Value)?;
-        rows.sort_by(|one, other| compare_known(one, &other[..width]).unwrap_or(Ordering::Equal));
+        if rows.iter().all(|row| to_integer(&row[..width]).is_some()) {
+            rows.sort_by_cached_key(|row| to_integer(&row[..width]));
+            buffer.integer_keys = rows.iter().map(|row| to_integer(&row[..width])).collect();
+        } else {
+            rows.sort_by(|one, other| compare_known(one, &other[..width]).unwrap_or(Ordering::Equal));
+        }
         Ok(*buffer.complete_keys.insert(complete))
     }
 
@@ -108,6 +121,11 @@ impl<'a> State<'a> {
         let width = row.len();
         self.arena.alloc_slice_fill_with(width + more.len(), |at| if at < width { row[at] } else { more[at - width] })
     }
+}
+
+#[inline]
+fn to_integer(key: &[Value]) -> Option<i64> {
+    if let [Value::Int(number)] = *key { number.try_into().ok() } else { None }
 }
 
 /// Compares the start of a row with a key, apart from the columns in which either has NULL.

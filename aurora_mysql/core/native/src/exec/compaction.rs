@@ -106,6 +106,7 @@ impl Buffer<'_> {
             rows: self.rows.into_iter().map(|row| &*copy_row(row, arena)).collect(),
             keys: self.keys,
             complete_keys: self.complete_keys,
+            integer_keys: self.integer_keys,
             accumulators: self.accumulators.into_iter().map(|one| one.relocate(arena)).collect(),
             selected: self.selected,
         }
