@@ -9,7 +9,7 @@ from __future__ import annotations
 import dataclasses
 from functools import lru_cache
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 
 DAY_S = 86_400

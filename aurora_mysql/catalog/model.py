@@ -1,4 +1,4 @@
-"""Immutable definitions of databases, tables, views, stored programs, users and grants.
+"""Defines the immutable catalog, and its databases, tables and views.
 
 DDL creates a new :class:`Catalog` with `version + 1`. Each :class:`CatalogDelta` is logged in the redo, so all
 instances have the same catalog at the same LSN. Dataclass fields are stored by name and must not be renamed. DuckDB
@@ -13,8 +13,10 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
+from aurora_mysql.catalog.accounts import Grant, User
 from aurora_mysql.catalog.partitions import Partitioning
 from aurora_mysql.catalog.postgresql import PostgresqlColumn, PostgresqlObject, PostgresqlTrigger
+from aurora_mysql.catalog.stored_programs import Event, Routine, Trigger
 
 #: Name of the hidden auto-numbered key column of a table that has no usable primary or unique key.
 HIDDEN_KEY = "__rowid"
@@ -320,138 +322,10 @@ class View:
 
 
 @dataclass(frozen=True, slots=True)
-class Creation:
-    """The session context in which a stored program was created. Times are Unix microseconds."""
-
-    definer: str = "admin@%"
-    sql_mode: str = ""
-    charset: str = "utf8mb4"
-    collation: str = "utf8mb4_0900_ai_ci"
-    database_collation: str = "utf8mb4_0900_ai_ci"
-    created_us: int = 0
-    changed_us: int = 0
-
-
-@dataclass(frozen=True, slots=True)
-class Routine:
-    """A stored procedure or function; `parameters`, `returns` and `body` are source text.
-
-    Attributes:
-        kind: PROCEDURE or FUNCTION.
-        returns: a function's type, as MySQL shows it; '' for a procedure.
-        access: CONTAINS SQL, NO SQL, READS SQL DATA or MODIFIES SQL DATA.
-    """
-
-    database: str
-    name: str
-    kind: str
-    parameters: str
-    body: str
-    returns: str = ""
-    deterministic: bool = False
-    access: str = "CONTAINS SQL"
-    security: str = "DEFINER"
-    comment: str = ""
-    creation: Creation = Creation()
-
-
-@dataclass(frozen=True, slots=True)
-class Trigger:
-    """A row trigger on `table` in the same database. `position` orders those with the same `timing` and `event`."""
-
-    database: str
-    name: str
-    table: str
-    timing: str
-    event: str
-    body: str
-    position: int = 1
-    creation: Creation = Creation()
-
-
-@dataclass(frozen=True, slots=True)
-class Event:
-    """A scheduled event.
-
-    Attributes:
-        at_us: when a one-time event is due, in Unix microseconds.
-        interval_value, interval_unit: a recurring event's interval as written ('1:30', 'HOUR_MINUTE'), else ''.
-        starts_us, ends_us: the first and the last possible run of a recurring event (0 for no end).
-        time_zone: the creating session's zone, used for scheduling, execution and display.
-        preserve: True to disable the event after its last run instead of dropping it.
-        status: ENABLED, DISABLED or SLAVESIDE_DISABLED.
-    """
-
-    database: str
-    name: str
-    body: str
-    at_us: int = 0
-    interval_value: str = ""
-    interval_unit: str = ""
-    starts_us: int = 0
-    ends_us: int = 0
-    time_zone: str = "SYSTEM"
-    preserve: bool = False
-    status: str = "ENABLED"
-    comment: str = ""
-    creation: Creation = Creation()
-
-
-@dataclass(frozen=True, slots=True)
 class Database:
     name: str
     charset: str = "utf8mb4"
     collation: str = "utf8mb4_0900_ai_ci"
-
-
-@dataclass(frozen=True, slots=True)
-class User:
-    """An account. `auth_string` is what MySQL stores: ``*HEX`` for native, ``$A$005$salt+digest`` for sha2."""
-
-    user: str
-    host: str = "%"
-    plugin: str = "caching_sha2_password"
-    auth_string: str = ""
-    locked: bool = False
-    password_expired: bool = False
-    require_ssl: bool = False
-    attributes: Mapping[str, str] = field(default_factory=dict)
-    #: Roles (which are accounts) granted to it: (user, host, WITH ADMIN OPTION).
-    roles: tuple[tuple[str, str, bool], ...] = ()
-    #: The granted roles that SET DEFAULT ROLE selected.
-    default_roles: tuple[tuple[str, str], ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Grant:
-    """The privileges of one account at one level.
-
-    An empty `database` means global, and an empty `table` the whole database. Otherwise `table` names a table, a view
-    or a routine (see :func:`routine_level`). `columns` has (privilege, column) pairs. `grantable` has the dynamic
-    privileges that the account may grant; if it is None, `grant_option` decides for all of them.
-    """
-
-    user: str
-    host: str
-    database: str
-    table: str
-    privileges: frozenset[str]
-    grant_option: bool = False
-    columns: frozenset[tuple[str, str]] = frozenset()
-    grantable: frozenset[str] | None = None
-
-
-def routine_level(kind: str, name: str) -> str:
-    """Return the `Grant.table` value for a routine, which can't collide with a table name."""
-    return f"\0{kind}\0{name.lower()}"
-
-
-def parse_routine_level(table: str) -> tuple[str, str] | None:
-    """Return (kind, lower-case name) if a `Grant.table` value names a routine, else None."""
-    if not table.startswith("\0"):
-        return None
-    _, kind, name = table.split("\0")
-    return kind, name
 
 
 _KeysByName = dict[str | None, set[tuple[str, str]]]

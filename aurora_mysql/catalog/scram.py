@@ -14,7 +14,7 @@ import stringprep
 import unicodedata
 from typing import NamedTuple
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import make_auth_string
 
 ITERATIONS, SALT_BYTES = 4096, 16

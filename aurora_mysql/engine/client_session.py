@@ -6,7 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from aurora_mysql.catalog.model import Catalog, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 import msgpack
 
-from aurora_mysql.catalog import model, partitions, postgresql
+from aurora_mysql.catalog import accounts, model, partitions, postgresql, stored_programs
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.values import VALUE_EXTENSIONS, pack_value, unpack_value
 
@@ -34,14 +34,14 @@ _CLASSES: tuple[type[Any], ...] = (
     model.Table,
     model.View,
     model.Database,
-    model.User,
-    model.Grant,
+    accounts.User,
+    accounts.Grant,
     model.Catalog,
     model.CatalogDelta,
-    model.Creation,
-    model.Routine,
-    model.Trigger,
-    model.Event,
+    stored_programs.Creation,
+    stored_programs.Routine,
+    stored_programs.Trigger,
+    stored_programs.Event,
     partitions.Partition,
     partitions.Partitioning,
     model.StoredIn,

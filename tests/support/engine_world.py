@@ -11,8 +11,9 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
-from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table, User
+from aurora_mysql.catalog.model import CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.engine.columnstore.apply_sql import RowStatements
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.engine import Engine

@@ -16,7 +16,7 @@ from typing import Any
 
 import uvloop
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import native_auth_string, sha2_auth_string
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.server import SqlServer

@@ -8,7 +8,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.catalog.model import CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.catalog.model import CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.transaction.cardinality import Cardinalities

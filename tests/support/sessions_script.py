@@ -29,7 +29,8 @@ from typing import Any
 
 import pymysql
 
-from aurora_mysql.catalog.model import CatalogDelta, Database, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import CatalogDelta, Database
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.report import list_waits
 from aurora_mysql.errors import MySQLError

@@ -10,7 +10,7 @@ from typing import Any
 from aurora_mysql.backup.backtrack import Backtrack, BacktrackState
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.backup.times import format_instant, parse_instant
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.process.rpc import ControlError

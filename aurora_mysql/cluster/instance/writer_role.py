@@ -13,7 +13,8 @@ from typing import Any
 from aurora_mysql.backup.continuous import BackupOptions, ContinuousBackup
 from aurora_mysql.backup.origin_copy import OriginCopier
 from aurora_mysql.catalog.account_controls import with_login_restored
-from aurora_mysql.catalog.model import CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.cluster.instance.checkpoint_reserve import CheckpointReserve
 from aurora_mysql.cluster.instance.context import InstanceContext

@@ -14,7 +14,7 @@ import secrets
 from base64 import b64decode, b64encode
 
 from aurora_mysql.catalog import passwords
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.scram import ITERATIONS, SALT_BYTES, Verifier, find_verifier
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.iam.request_context import Origin

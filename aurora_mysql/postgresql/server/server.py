@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from functools import partial
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.postgresql import messages
 from aurora_mysql.postgresql.errors import PgError

@@ -19,7 +19,7 @@ from typing import Protocol
 from mysql_mimic.auth import AbstractClearPasswordAuthPlugin, AuthPlugin, NoLoginAuthPlugin, Success
 from mysql_mimic.auth import User as PluginUser
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import CACHING_SHA2, NATIVE
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.auth_plugins import (

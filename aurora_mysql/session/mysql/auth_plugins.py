@@ -30,7 +30,7 @@ from mysql_mimic.auth import (
 )
 from mysql_mimic.auth import User as PluginUser
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import CACHING_SHA2, verify_sha2
 from aurora_mysql.iam.login_tokens import LoginRefusedError, TokenVerifier
 from aurora_mysql.iam.request_context import Origin

@@ -8,7 +8,7 @@ import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.admission import AdmissionControl
 from aurora_mysql.session.eager_tasks import run_eagerly

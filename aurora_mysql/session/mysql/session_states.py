@@ -6,8 +6,8 @@ from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.collations.charsets import COLLATIONS
-from aurora_mysql.catalog.model import User
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import SessionOptions
 from aurora_mysql.session.executor_api import ExecutorLike

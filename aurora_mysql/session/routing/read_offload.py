@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 import duckdb
 
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.column_conversion import parse_time_zone
-from aurora_mysql.catalog.model import User
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.queries import EncodedStream, query_encoded
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import ipaddress
 
-from aurora_mysql.catalog.model import Catalog, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.sql.udf.like import matches_exactly
 
 

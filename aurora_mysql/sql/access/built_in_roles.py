@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.sql.access.privileges import DATABASE_PRIVILEGES, S3_ROLES
 
 SUPERUSER_ROLE = ("rds_superuser_role", "%")

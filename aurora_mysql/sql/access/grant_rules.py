@@ -6,7 +6,8 @@ import re
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import Catalog, Grant, parse_routine_level
+from aurora_mysql.catalog.accounts import Grant, parse_routine_level
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE
 from aurora_mysql.sql.access.privileges import (

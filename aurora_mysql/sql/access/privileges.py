@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import lru_cache
 
-from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Grant, User, parse_routine_level
+from aurora_mysql.catalog.accounts import Grant, User, parse_routine_level
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.required_privileges import (
     INVOKER,

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Grant, Routine, View, routine_level
+from aurora_mysql.catalog.accounts import Grant, routine_level
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, View
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access.privileges import (
     DATABASE_PRIVILEGES,

@@ -10,7 +10,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from aurora_mysql.catalog.model import Index, Routine, Table
+from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.result import Value

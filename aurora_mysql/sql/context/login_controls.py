@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DAY_S, UNBOUNDED, has_password_expired, read_controls
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS, get_collation
-from aurora_mysql.catalog.model import User
 from aurora_mysql.errors import mysql_error
 
 _HOUR_S = 3600

@@ -6,7 +6,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import Routine, View, routine_level
+from aurora_mysql.catalog.accounts import routine_level
+from aurora_mysql.catalog.model import View
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.sql.parse.trees import Node
 
 #: (privilege, database, table or routine); '' for a level that does not apply.

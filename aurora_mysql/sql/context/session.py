@@ -9,7 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Literal
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.private_catalog import PrivateCatalog

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, Protocol
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.required_privileges import Privilege

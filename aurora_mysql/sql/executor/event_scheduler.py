@@ -13,7 +13,9 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import CatalogDelta, Event, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.stored_programs import Event
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges

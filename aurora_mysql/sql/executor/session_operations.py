@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 
 from aurora_mysql.catalog.account_controls import read_controls
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.passwords import NATIVE
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.accounts import find_account

@@ -5,7 +5,9 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 from typing import NamedTuple
 
-from aurora_mysql.catalog.model import Catalog, Routine, routine_level
+from aurora_mysql.catalog.accounts import routine_level
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, require_definer_execute

@@ -9,7 +9,8 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from aurora_mysql.catalog.model import Catalog, ColumnType, Routine, View
+from aurora_mysql.catalog.model import Catalog, ColumnType, View
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error

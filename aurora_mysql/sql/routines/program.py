@@ -7,7 +7,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import lru_cache
 
-from aurora_mysql.catalog.model import Catalog, Creation, Event, Routine, Trigger
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
 from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type

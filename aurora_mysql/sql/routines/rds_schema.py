@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from aurora_mysql.catalog.model import Creation, Routine
+from aurora_mysql.catalog.stored_programs import Creation, Routine
 
 _LOGIN = "host_name VARCHAR(255), host_port INT, replication_user_name TEXT, replication_user_password TEXT"
 _PARAMETERS = {

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from aurora_mysql.catalog.model import Catalog, Routine
+from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.stored_programs import Routine
 
 #: The units of format_time, with their lengths in picoseconds, from the longest.
 _TIME_UNITS = (

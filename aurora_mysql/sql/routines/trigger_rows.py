@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, ColumnType, Table, Trigger
+from aurora_mysql.catalog.model import HIDDEN_KEY, ColumnType, Table
+from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.core._native import Frame
 from aurora_mysql.errors import mysql_error

@@ -7,7 +7,8 @@ from collections.abc import Collection, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from aurora_mysql.catalog.model import HIDDEN_KEY, Table, Trigger
+from aurora_mysql.catalog.model import HIDDEN_KEY, Table
+from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row

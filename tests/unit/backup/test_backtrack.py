@@ -12,7 +12,8 @@ import pytest
 
 from aurora_mysql.backup.backtrack import Backtrack, BacktrackState
 from aurora_mysql.backup.history import BackupHistory
-from aurora_mysql.catalog.model import CatalogDelta, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.engine.transaction.row_reads import read_row
 from aurora_mysql.errors import StorageError

@@ -5,7 +5,8 @@ import time
 
 from aurora_mysql.backup.backtrack import Backtrack
 from aurora_mysql.backup.history import BackupHistory
-from aurora_mysql.catalog.model import CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.sql.context.process_list import ProcessList
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext

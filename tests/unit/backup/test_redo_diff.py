@@ -7,17 +7,8 @@ from dataclasses import replace
 import pytest
 
 from aurora_mysql.backup.redo_diff import SCRATCH_DATABASE, RedoDiff, catalog_change, plan_tables
-from aurora_mysql.catalog.model import (
-    Catalog,
-    CatalogDelta,
-    Column,
-    ColumnType,
-    Database,
-    Index,
-    IndexPart,
-    Table,
-    User,
-)
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Column, ColumnType, Database, Index, IndexPart, Table
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, SchemaChange, TableChange, diff_rows
 
 

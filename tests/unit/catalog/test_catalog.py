@@ -6,7 +6,8 @@ import random
 from dataclasses import replace
 from typing import Any
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Column, ColumnType, ForeignKey, Table, Trigger
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Column, ColumnType, ForeignKey, Table
+from aurora_mysql.catalog.stored_programs import Trigger
 
 
 def test_cached_lookups_stay_correct_after_changes() -> None:

@@ -14,7 +14,8 @@ import pytest
 
 from aurora_mysql.backup.backtrack import Backtrack
 from aurora_mysql.backup.history import BackupHistory
-from aurora_mysql.catalog.model import CatalogDelta, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.encryption.spill_file import SpillFile
 from aurora_mysql.errors import CorruptRecordError, MySQLError
 from aurora_mysql.redo.codec import CommitAssembler, decode_body, encode_commit, encode_large_commit

@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from aurora_mysql.catalog import model
+from aurora_mysql.catalog import accounts, model
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
 from aurora_mysql.redo.catalog_codec import decode_catalog, decode_delta, encode_catalog, encode_delta
@@ -139,8 +139,8 @@ DELTA = model.CatalogDelta(
     databases={"d": model.Database("d"), "gone": None},
     tables={("d", "t"): TABLE, ("d", "old"): None},
     views={("d", "v"): model.View("d", "v", "SELECT 1")},
-    users={("u", "%"): model.User("u", attributes={"a": "b"})},
-    grants={("u", "%", "", ""): model.Grant("u", "%", "", "", frozenset({"SELECT", "INSERT"}))},
+    users={("u", "%"): accounts.User("u", attributes={"a": "b"})},
+    grants={("u", "%", "", ""): accounts.Grant("u", "%", "", "", frozenset({"SELECT", "INSERT"}))},
     globals={"max_connections": 5, "ratio": Decimal("0.5"), "sql_mode": ""},
     next_table_id=6,
 )

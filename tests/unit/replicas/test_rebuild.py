@@ -12,8 +12,9 @@ import pytest
 
 from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.backup.materialise import RestoredFile, materialise
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.duckdb_schema import create_table_statements
-from aurora_mysql.catalog.model import CatalogDelta, User
+from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.cluster.instance import damaged_file
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.encryption.root_key import RootKey

@@ -10,7 +10,7 @@ import sys
 import duckdb
 import pytest
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.cluster.process.logs import LineFormatter
 from aurora_mysql.errors import StorageError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Routine, routine_level
+from aurora_mysql.catalog.accounts import routine_level
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.engine.transaction.read_view import hold_view
 from aurora_mysql.engine.transaction.transaction import Transaction

@@ -6,7 +6,7 @@ import logging
 from collections.abc import Callable, Sequence
 from time import perf_counter, time
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, PythonReason, choose_duckdb_reason
 from aurora_mysql.sql.context.session import SessionContext

@@ -7,7 +7,7 @@ import time
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, UNBOUNDED, with_controls
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 

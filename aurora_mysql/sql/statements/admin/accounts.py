@@ -5,7 +5,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Collection
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access.privileges import Account
 from aurora_mysql.sql.context.plan import Plan, PlanContext

@@ -6,7 +6,8 @@ import dataclasses
 import itertools
 from collections.abc import Collection
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, parse_routine_level, routine_level
+from aurora_mysql.catalog.accounts import Grant, parse_routine_level, routine_level
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import (
     SYSTEM_USER,

@@ -11,7 +11,7 @@ import hashlib
 import secrets
 
 from aurora_mysql.catalog.account_controls import DAY_S
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.variables.variable_definitions import MAX_PASSWORD_HISTORY
 

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, ColumnType, routine_level
+from aurora_mysql.catalog.accounts import routine_level
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, ColumnType
 from aurora_mysql.catalog.values.text_format import to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges

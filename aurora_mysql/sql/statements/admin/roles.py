@@ -5,7 +5,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Iterable
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.access.built_in_roles import SUPERUSER_ROLE

@@ -7,7 +7,8 @@ import time
 from collections.abc import Callable
 
 from aurora_mysql.catalog.account_controls import read_controls, with_controls
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import Catalog, CatalogDelta
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.catalog.scram import with_password
 from aurora_mysql.errors import mysql_error, unsupported

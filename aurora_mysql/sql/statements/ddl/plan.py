@@ -8,7 +8,8 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequ
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, Creation, Database, Table
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Database, Table
+from aurora_mysql.catalog.stored_programs import Creation
 from aurora_mysql.catalog.values.zero_date import DateRules
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.transaction import Transaction

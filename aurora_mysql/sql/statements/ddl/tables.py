@@ -11,7 +11,8 @@ from functools import partial
 from typing import TypeVar
 
 from aurora_mysql.catalog.duckdb_schema import create_table_statements, drop_table_statements, with_current_keys
-from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table, Trigger
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, ForeignKey, Table
+from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec

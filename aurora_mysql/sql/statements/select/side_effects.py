@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Routine
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, UNBOUNDED, AccountControls, read_controls
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 
 
 def format_account_options(user: User, *, with_defaults: bool = False) -> str:

@@ -6,7 +6,8 @@ import datetime as dt
 from collections.abc import Iterator
 from typing import Any
 
-from aurora_mysql.catalog.model import ColumnType, Creation, Event, Routine, Trigger
+from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row

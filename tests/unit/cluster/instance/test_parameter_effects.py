@@ -10,7 +10,7 @@ import pymysql
 import pytest
 
 from aurora_mysql.catalog.account_controls import DAY_S
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.query_logs.service import LogOptions, QueryLogs
 from aurora_mysql.sql.statements.admin.password_history import ReusePolicy

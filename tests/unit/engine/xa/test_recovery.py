@@ -15,7 +15,8 @@ from aurora_mysql.backup.history import BackupHistory
 from aurora_mysql.binlog.events import Header, Query, XaId
 from aurora_mysql.binlog.query_settings import QuerySettings
 from aurora_mysql.binlog.row_reader import MISSING
-from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta, Grant, User
+from aurora_mysql.catalog.accounts import Grant, User
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, CatalogDelta
 from aurora_mysql.engine.rows import own_rows
 from aurora_mysql.engine.transaction import large_writes
 from aurora_mysql.engine.transaction.queries import run_query

@@ -7,7 +7,7 @@ import pytest
 from pymysql.constants import CLIENT
 
 from aurora_mysql.catalog.account_controls import DAY_S, has_password_expired
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from tests.support.local_server import query, run_local_server
 
 CREATE = "CREATE USER ann IDENTIFIED WITH mysql_native_password BY 'pw' "

@@ -12,7 +12,7 @@ import pymysql
 import pytest
 from mysql_mimic.auth import AbstractClearPasswordAuthPlugin
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.session.mysql.auth import new_scramble
 from aurora_mysql.session.mysql.auth_plugins import PluginRegistry

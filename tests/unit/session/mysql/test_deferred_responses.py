@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import StorageError
 from aurora_mysql.session.mysql.channel_types import Phase
 from aurora_mysql.session.mysql.commands import CommandHandler

@@ -12,7 +12,8 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog.model import Catalog, routine_level
+from aurora_mysql.catalog.accounts import routine_level
+from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.required_privileges import ContextPrivileges
 from tests.support.access.trials import trials

@@ -7,7 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from aurora_mysql.catalog.model import Catalog, Routine, User, View
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Catalog, View
+from aurora_mysql.catalog.stored_programs import Routine
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.classifier import Access, Classifier
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog.model import Creation, Routine, Trigger
+from aurora_mysql.catalog.stored_programs import Creation, Routine, Trigger
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.system_variables import SystemVariables
 from aurora_mysql.sql.executor.executor import Executor

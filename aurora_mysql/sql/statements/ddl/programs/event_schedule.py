@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 
-from aurora_mysql.catalog.model import Event
+from aurora_mysql.catalog.stored_programs import Event
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.udf.temporal import add_months, interval_parts, zone
 

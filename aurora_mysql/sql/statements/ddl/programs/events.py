@@ -8,7 +8,8 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Any
 
-from aurora_mysql.catalog.model import CatalogDelta, Event
+from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.stored_programs import Event
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.context.plan import Plan, PlanContext

@@ -5,7 +5,9 @@ from __future__ import annotations
 import dataclasses
 import time
 
-from aurora_mysql.catalog.model import CatalogDelta, Grant, Routine, Trigger, routine_level
+from aurora_mysql.catalog.accounts import Grant, routine_level
+from aurora_mysql.catalog.model import CatalogDelta
+from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import PrivilegeList, check_system_definer
 from aurora_mysql.sql.access.privileges import ROUTINE_PRIVILEGES, has_privilege

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from aurora_mysql.catalog.model import Grant, parse_routine_level
+from aurora_mysql.catalog.accounts import Grant, parse_routine_level
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import (
     ALL,

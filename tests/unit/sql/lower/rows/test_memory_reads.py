@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog.model import Table, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.transaction.locking import get_for_update
 from aurora_mysql.sql.context.session import SessionContext

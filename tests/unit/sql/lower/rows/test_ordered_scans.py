@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog.model import Table, User
+from aurora_mysql.catalog.accounts import User
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.rowstore import row_store
 from aurora_mysql.engine.transaction.locking import get_for_update

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from aurora_mysql.catalog.model import User
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.engine.transaction import queries
 from aurora_mysql.engine.transaction.row_reads import open_table
 from aurora_mysql.errors import MySQLError

@@ -6,7 +6,7 @@ import datetime as dt
 
 import pytest
 
-from aurora_mysql.catalog.model import Event
+from aurora_mysql.catalog.stored_programs import Event
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.statements.ddl.programs.event_schedule import (
     compute_next_execution,
