@@ -29,7 +29,7 @@ _ASSIGNMENT = re.compile(
     re.IGNORECASE,
 )
 _MILLISECONDS = re.compile(r"[0-9]{1,10}")
-_READS_VARIABLES = re.compile("@@|_variables|_VARIABLES")
+_READS_VARIABLES = re.compile("@@|_(?i:variables)")
 _QUERIES = ("SELECT", "WITH", "(")
 
 

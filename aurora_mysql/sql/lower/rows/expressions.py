@@ -195,6 +195,8 @@ class ExpressionCompiler(ABC):
 
     def _compile_once(self, expr: Expr, compile_value: Callable[[], Register]) -> Register:
         """Compile a constant with effects, so that all searches and filters that have it share one evaluation."""
+        if self._repetition_state.literals:
+            raise NeedsDuckDB  # each unit of a sample needs its own result, so the whole statement must be planned
         code = self.code
         if expr not in self._shared:
             self._shared[expr] = code.allocate_list(2)

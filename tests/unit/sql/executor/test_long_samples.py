@@ -173,3 +173,18 @@ def test_duckdb_finishes_the_stream_of_a_sample(twins: Twins, monkeypatch: pytes
     with twins.server.connect() as connection:
         rows = query(connection, f"SELECT id, REPEAT(s, 100) FROM t WHERE id IN ({join('{}', 5000)}) ORDER BY id")
     assert interrupted and rows == [(n, f"s{n}" * 100) for n in range(5000)]
+
+
+def test_each_unit_calls_its_function_with_effects(connection: pymysql.Connection) -> None:
+    body = "BEGIN UPDATE t SET at = at WHERE id = -1; RETURN x; END"
+    query(connection, f"CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC {body}")
+    items, branches = join("f({})", 210), join("WHEN {0} THEN f({0})", 110, " ")
+    assert query(connection, f"SELECT id FROM w WHERE id = 3 AND k IN ({items})") == [(3,)]
+    assert query(connection, f"SELECT COUNT(*) FROM w WHERE id < 4 AND k = CASE id {branches} END") == [(4,)]
+    query(connection, f"DELETE FROM w WHERE id < 4 AND k NOT IN ({items})")
+    assert query(connection, "SELECT COUNT(*) FROM w WHERE id < 4") == [(4,)]
+
+
+def test_a_table_of_variables_shows_hints_in_any_spelling(connection: pymysql.Connection) -> None:
+    sql = "SELECT /*+ SET_VAR(sort_buffer_size=1M) */ variable_value FROM performance_schema.Session_Variables"
+    assert query(connection, f"{sql} WHERE variable_name = 'sort_buffer_size'") == [("1048576",)]
