@@ -34,7 +34,13 @@ from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.result import Result, ResultSet, Value
 from aurora_mysql.sql.result_types import make_string_type
-from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names, impure_functions, pending_nodes
+from aurora_mysql.sql.statements.select.side_effects import (
+    Effects,
+    assigned_names,
+    impure_functions,
+    pending_nodes,
+    shares_variables,
+)
 from aurora_mysql.sql.type_rules import types
 
 #: Plans a query, given its tree and the context: `planner.plan_select`, which imports this module.
@@ -210,6 +216,8 @@ def _runs_before_statement(select: exp.Select, variables: set[str], plan_ctx: Pl
         return False
     if isinstance(owner, exp.CTE) and any(table.name == owner.alias for table in select.find_all(exp.Table)):
         return False  # it may be the recursive part
+    if not variables and not _is_used(select):
+        return False
     if not is_branch and not variables and _is_read_in_part(select, plan_ctx):
         return False
     if isinstance(owner, exp.CTE) and impure_functions([select], plan_ctx):
@@ -217,6 +225,22 @@ def _runs_before_statement(select: exp.Select, variables: set[str], plan_ctx: Pl
     reads = (part.name.lower() in variables for part in pending_nodes(select) if isinstance(part, exp.Parameter))
     has_rows = select.args.get("from_") is not None
     return Effects.try_find(select, plan_ctx, has_rows=has_rows) is not None or (is_branch and any(reads))
+
+
+def _list_references(cte: exp.CTE) -> list[exp.Table]:
+    return [table for table in cte.root().find_all(exp.Table) if table.name.lower() == cte.alias.lower()]
+
+
+def _is_used(node: exp.Expression) -> bool:
+    """Return False for a part of a CTE that the statement doesn't read, either directly or through other CTEs."""
+    pending, seen = [node], set[int]()
+    while pending:
+        if (cte := pending.pop().find_ancestor(exp.CTE)) is None:
+            return True
+        if id(cte) not in seen:
+            seen.add(id(cte))
+            pending += _list_references(cte)
+    return False
 
 
 def _is_read_in_part(select: exp.Select, plan_ctx: PlanContext) -> bool:
@@ -228,8 +252,8 @@ def _is_read_in_part(select: exp.Select, plan_ctx: PlanContext) -> bool:
         return False
     root, readers = select.root(), [select.parent_select]
     if isinstance(cte := select.parent, exp.CTE):
-        readers = [table.parent_select for table in root.find_all(exp.Table) if table.name.lower() == cte.alias.lower()]
-    if len(readers) != 1 or readers[0] is None or root.find(exp.Parameter) or select.find(exp.Window):
+        readers = [table.parent_select for table in _list_references(cte)]
+    if len(readers) != 1 or readers[0] is None or shares_variables(root, [root], plan_ctx) or select.find(exp.Window):
         return False
     return any(map(readers[0].args.get, ("where", "joins", "limit")))
 

@@ -12,9 +12,11 @@ from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE, STATEFUL_CALL
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import find_function
-from aurora_mysql.sql.parse.parentheses import conjuncts
+from aurora_mysql.sql.parse.parentheses import conjuncts, unwrap
 from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.routines.function import is_pure, user_variables_of
+
+_SEARCHES = exp.EQ, exp.NullSafeEQ, exp.In, exp.Between, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Like, exp.Is
 
 
 def pending_nodes(node: exp.Expression) -> Iterator[exp.Expression]:
@@ -92,6 +94,37 @@ def _list_row_tests(statement: exp.Expression, plan_ctx: PlanContext) -> list[ex
     ]
 
 
+def _searches(condition: exp.Expression, columns: set[str]) -> bool:
+    """Return True if each alternative of `condition` compares one of the lower-case `columns`."""
+    if isinstance(condition := unwrap(condition), exp.And | exp.Or):
+        combine = any if isinstance(condition, exp.And) else all
+        return combine(_searches(part, columns) for part in condition.flatten())
+    operands = map(unwrap, condition.iter_expressions() if isinstance(condition, _SEARCHES) else ())
+    values = (value for one in operands for value in (one.expressions if isinstance(one, exp.Tuple) else [one]))
+    return any(isinstance(value, exp.Column) and value.name.lower() in columns for value in values)
+
+
+def _has_index_search(statement: exp.Expression, tests: list[exp.Expression], plan_ctx: PlanContext) -> bool:
+    """Return True if an index finds the rows without `tests`, which are terms of WHERE."""
+    if not tests or any(map(statement.args.get, ("group", "having"))) or statement.find(exp.MatchAgainst):
+        return False
+    where = statement.args["where"]
+    nodes = [node for node in statement.find_all(exp.Table) if node.parent_select is where.parent_select]
+    if any(join.parent_select is where.parent_select for join in statement.find_all(exp.Join)):
+        parts = (part for test in tests for part in test.walk(prune=lambda one: bool(called_function(one, plan_ctx))))
+        if any(isinstance(part, exp.Column) for part in parts):
+            return False  # a test may be the key of the join
+    tables = (plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name) for node in nodes)
+    columns = {index.columns[0].lower() for table in tables if table for index in table.indexes if index.columns[0]}
+    return any(_searches(term, columns) for term in conjuncts(where.this) if all(term is not test for test in tests))
+
+
+def shares_variables(statement: exp.Expression, nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> bool:
+    """Return True if `statement` names a user variable that a stored function in `nodes` uses."""
+    named = {part.name.lower() for part in pending_nodes(statement) if isinstance(part, exp.Parameter)}
+    return not named.isdisjoint(_list_variables(impure_functions(nodes, plan_ctx), plan_ctx))
+
+
 def _list_variables(functions: Iterable[Routine], plan_ctx: PlanContext) -> set[str]:
     return {name for routine in functions for name in user_variables_of(routine, plan_ctx.catalog)}
 
@@ -120,9 +153,10 @@ class Effects:
         variables = assigned_names(statement)
         parts = [*statement.expressions, *(statement.args.get("windows") or ())]
         tests = _list_row_tests(statement, plan_ctx)
-        named = {part.name.lower() for part in pending_nodes(statement) if isinstance(part, exp.Parameter)}
-        # The query itself calls the functions of its conditions, unless other expressions may depend on those calls.
-        if _list_calls(parts, plan_ctx) or named & _list_variables(impure_functions(tests, plan_ctx), plan_ctx):
+        has_dependents = _list_calls(parts, plan_ctx) or shares_variables(statement, tests, plan_ctx)
+        # DuckDB may run any query, and tests its conditions in any order, also for rows that an index would exclude.
+        # Without an index the tests stay in the query, which would otherwise return and lock the whole table.
+        if has_dependents or _has_index_search(statement, tests, plan_ctx):
             parts += tests
         functions = impure_functions(parts, plan_ctx)
         shared = _list_variables(functions, plan_ctx)

@@ -7,6 +7,8 @@ server's differ. They are not golden cases, because those also run in DuckDB, wh
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.support.local_server import query, run_local_server
 
 SETUP = [
@@ -38,3 +40,33 @@ def test_rows_and_calls_match_mysql_without_duckdb(tmp_path):
             assert query(connection, DUCKDB_STATUS) == before, sql
             calls = [n for (n,) in query(connection, "SELECT n FROM log ORDER BY id")]
             assert calls == case.get("own_calls", case["calls"]), sql
+
+
+@pytest.mark.parametrize("memory_plans", ["ON", "OFF"])
+def test_neither_executor_calls_a_function_for_excluded_rows(tmp_path, memory_plans):
+    expected = {
+        "DELETE FROM t WHERE id = 2 AND f(n)": [20],
+        "DELETE FROM t WHERE id = (SELECT MIN(id) FROM u) AND f(n)": [10],
+        "DELETE FROM t WHERE id IN (SELECT id FROM u) AND f(n)": [10, 20],
+        "DELETE FROM t WHERE (id, k) IN (SELECT id, 7 FROM u) AND f(n)": [10, 20],
+        "DELETE FROM t WHERE id > 1 AND f(n) LIMIT 1": [20],
+        "UPDATE t SET n = 0 WHERE f(n) AND (id = pure(2) OR id = 4)": [20, 40],
+        "SELECT id FROM t WHERE id > 1 AND f(n) LIMIT 1": [20],
+        "SELECT SUM(n) FROM t WHERE f(n) AND k = pure(8)": [30],
+        "SELECT n FROM t JOIN u ON m = n * 10 WHERE u.id = 2 AND f(n)": [20],
+        "DELETE t FROM t JOIN u ON m = n * 10 WHERE u.id = 2 AND f(n)": [20],
+        "UPDATE t JOIN u ON m = n * 10 SET k = 0 WHERE u.id = 2 AND f(n)": [20],
+        "WITH c AS (SELECT id FROM t WHERE f(n)) SELECT 1": [],
+        "WITH c AS (SELECT f(1)), e AS (SELECT * FROM c) SELECT 1": [],
+        "WITH c AS (SELECT f(1)), e AS (SELECT * FROM c) SELECT * FROM e": [1],
+        "WITH c AS (SELECT id FROM t WHERE f(n)) SELECT * FROM c WHERE id = @kept + 2": [20],
+    }
+    calls = {}
+    with run_local_server(tmp_path) as server, server.connect(database="d") as connection:
+        for sql in (*SETUP, f"SET aurora_memory_plans = {memory_plans}, autocommit = 0"):
+            query(connection, sql)
+        for sql in expected:
+            query(connection, sql)
+            calls[sql] = [n for (n,) in query(connection, "SELECT n FROM log ORDER BY id")]
+            connection.rollback()
+    assert calls == expected
