@@ -17,7 +17,7 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, SessionValue
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.functions.aggregates import contains_aggregate
 from aurora_mysql.sql.functions.registry import FUNCTIONS
@@ -83,7 +83,5 @@ def _bind_outer_item(binder: Binder, node: exp.Column, scope: Scope) -> BoundExp
             if binder.state is None or outer is not binder.state.scope:
                 return binder.bind(item, outer)
             binder.state.outer_reads.add(id(node))
-            e = binder.state.bound[id(item)]
-            # The copy drops the outer query's row form, but a subquery can read a session value by itself.
-            return e if e.is_literal or isinstance(e, SessionValue) else replace(e, row_form=None, branch_scale=None)
+            return replace(binder.state.bound[id(item)], branch_scale=None)
     return None

@@ -251,6 +251,7 @@ def _is_read_in_part(select: exp.Select, plan_ctx: PlanContext) -> bool:
     if not impure_functions([select], plan_ctx) or any(map(contains_aggregate, select.expressions)):
         return False
     root, readers = select.root(), [select.parent_select]
+    assert isinstance(root, exp.Expression)
     if isinstance(cte := select.parent, exp.CTE):
         readers = [table.parent_select for table in _list_references(cte)]
     if len(readers) != 1 or readers[0] is None or shares_variables(root, [root], plan_ctx) or select.find(exp.Window):

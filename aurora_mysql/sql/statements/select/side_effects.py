@@ -98,7 +98,7 @@ def _searches(condition: exp.Expression, columns: set[str]) -> bool:
     """Return True if each alternative of `condition` compares one of the lower-case `columns`."""
     if isinstance(condition := unwrap(condition), exp.And | exp.Or):
         combine = any if isinstance(condition, exp.And) else all
-        return combine(_searches(part, columns) for part in condition.flatten())
+        return combine(_searches(part, columns) for part in condition.flatten() if isinstance(part, exp.Expression))
     operands = map(unwrap, condition.iter_expressions() if isinstance(condition, _SEARCHES) else ())
     values = (value for one in operands for value in (one.expressions if isinstance(one, exp.Tuple) else [one]))
     return any(isinstance(value, exp.Column) and value.name.lower() in columns for value in values)
@@ -111,8 +111,8 @@ def _has_index_search(statement: exp.Expression, tests: list[exp.Expression], pl
     where = statement.args["where"]
     nodes = [node for node in statement.find_all(exp.Table) if node.parent_select is where.parent_select]
     if any(join.parent_select is where.parent_select for join in statement.find_all(exp.Join)):
-        parts = (part for test in tests for part in test.walk(prune=lambda one: bool(called_function(one, plan_ctx))))
-        if any(isinstance(part, exp.Column) for part in parts):
+        arguments = {id(part) for call in _list_calls(tests, plan_ctx) for part in pending_nodes(call)}
+        if any(id(column) not in arguments for test in tests for column in test.find_all(exp.Column)):
             return False  # a test may be the key of the join
     tables = (plan_ctx.catalog_of(node).table(node.db or plan_ctx.database, node.name) for node in nodes)
     columns = {index.columns[0].lower() for table in tables if table for index in table.indexes if index.columns[0]}

@@ -143,6 +143,9 @@ class _Subquery:
                 copy.replace(placeholder := exp.Placeholder())
                 placeholder.meta[OUTER_VALUE] = described[id(part)]
         if isinstance(query, exp.Select) and (with_ := list_visible_ctes(query)) is not None:
+            if isinstance(self._tree, exp.Select) and (own := self._tree.ctes):
+                # Only these copies of its own CTEs have the placeholders.
+                with_.set("expressions", [*with_.expressions[: -len(own)], *own])
             self._tree.set("with_", with_)
         if isinstance(self._tree, exp.Select) and isinstance(query.find_ancestor(exp.Exists, exp.Select), exp.Exists):
             self._tree.set("limit", self._tree.args.get("limit") or exp.Limit(expression=exp.Literal.number(1)))

@@ -338,6 +338,7 @@ def test_a_lock_wait_repeats_no_effect(run, other):
 def test_a_query_that_starts_again_undoes_its_effects(run, other):
     run(NOTE, "SET @calls = 0")
     run("""CREATE FUNCTION claim(a INT) RETURNS INT BEGIN
+        IF @calls = 0 THEN CREATE TEMPORARY TABLE seen (n INT); END IF; INSERT INTO seen VALUES (a);
         SET @calls = @calls + 1; DO GET_LOCK('claim', 0); RETURN note(a); END""")
     other("BEGIN", "UPDATE items SET n = 50 WHERE id = 2")
     with ThreadPoolExecutor(1) as pool:
@@ -345,7 +346,7 @@ def test_a_query_that_starts_again_undoes_its_effects(run, other):
         wait_for(lambda: list_waiters(run.server), 30, "the lock wait")
         other("COMMIT")
         waiting.result()
-    assert run("SELECT n FROM log") == [(10,), (50,), (30,)]
+    assert run("SELECT n FROM log") == run("SELECT n FROM seen") == [(10,), (50,), (30,)]
     assert run("SELECT @calls, RELEASE_ALL_LOCKS(), SUM(n) FROM items") == [(3, 3, 40)]
 
 
@@ -360,6 +361,15 @@ def test_the_search_for_rows_to_lock_leaves_no_effect(run):
     run(NOTE, "SET aurora_memory_plans = OFF, transaction_isolation = 'READ-COMMITTED'")
     assert run("SELECT id FROM items WHERE note(n) = 21 FOR UPDATE") == [(2,)]
     assert run("SELECT n FROM log") == [(10,), (20,), (30,)]
+
+
+def test_a_subquery_with_effects_reads_outer_aliases_and_has_correlated_ctes(run):
+    run(NOTE, "SET @r = 1")
+    for item in "@r", "id", "id + 0":
+        sql = f"SELECT {item} AS x, (SELECT @r := id + 1 FROM items WHERE id = x) FROM items"
+        assert run(sql) == [(1, 2), (2, 3), (3, 4)]
+    sql = "SELECT (WITH c AS (SELECT n FROM items WHERE id = o.id AND note(n)) SELECT MAX(n) FROM c) FROM items AS o"
+    assert run(sql) == run("SELECT n FROM log") == [(10,), (20,), (30,)]
 
 
 def test_a_named_window_has_effects_with_duckdb_too(run):
