@@ -26,7 +26,8 @@ from aurora_mysql.sql.result_types import (
 )
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.lengths import Lengths, TrimmedItem
-from aurora_mysql.sql.type_rules.result_columns import ItemSizer, choose_column_type, define_column
+from aurora_mysql.sql.type_rules.result_columns import ItemSizer, define_column
+from aurora_mysql.sql.type_rules.stored_columns import choose_column_type
 
 _TYPE_NULL, _TYPE_BLOB, _TYPE_STRING = 6, 252, 254
 #: The flags that a column loses in a temporary table.
@@ -67,9 +68,10 @@ def set_union_origin(plan_ctx: PlanContext, out: OutputColumn, sides: Sequence[O
         plan_ctx.pinned_params.update(lengths.used_params)
 
 
-def derive_stored_type(out: OutputColumn) -> ColumnType:
-    """Return the type of a table or view column that holds the values of `out`."""
-    return choose_column_type(None if out.origin is None else out.origin.value, out.type, out.max_chars())
+def derive_stored_type(out: OutputColumn, connection: str, *, is_view: bool = False) -> ColumnType:
+    """Return the type of a table or view column for the values of `out`, whose literals have the given collation."""
+    e = TrimmedItem("unknown", out.type) if out.origin is None else out.origin.value
+    return choose_column_type(e, out.type, connection, is_view=is_view)
 
 
 def define_result_column(out: OutputColumn) -> ResultColumn:

@@ -32,6 +32,11 @@ class ItemTrimmer:
 
     def trim(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
         """Return `e` without the parts that don't matter, and whether it may be NULL."""
+        item, nullable = self._trim(e)
+        item.nullable = nullable
+        return item, nullable
+
+    def _trim(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
         self._remaining -= 1
         if self._remaining < 0:
             return _UNKNOWN, True

@@ -23,6 +23,7 @@ PASS_FIRST = frozenset(
 
 _MAX_PRECISION = 65
 _BIGINT_CHARS = 21
+_UNIX_TIMESTAMP_DIGITS = 11
 _DEFAULT_CHARS = 255
 #: The length of a string that is bound to a prepared statement.
 _BOUND_CHARS = 16_383
@@ -64,10 +65,10 @@ DATE_ARITHMETIC = frozenset(("add", "sub", "dateadd", "datesub", "date_add", "da
 _DATE_STRING_CHARS = 29
 
 
-def get_bytes_per_char(t: SqlType) -> int:
+def get_bytes_per_char(t: SqlType, connection_charset: str = "utf8mb4") -> int:
     if t.kind not in ("string", "json"):
         return 1
-    charset = CHARSETS.get(t.charset or "utf8mb4")
+    charset = CHARSETS.get(t.charset or connection_charset)
     return 4 if charset is None else charset.max_bytes
 
 
@@ -91,13 +92,14 @@ class TrimmedItem:
     length_rule: int | LengthRule | None = UNBOUNDED_CHARS
     #: The unit of EXTRACT.
     unit: str = ""
+    nullable: bool = True
 
 
 class Lengths:
     """Derives lengths for one execution, in which the statement's literals are `values` (None for a bound one)."""
 
-    def __init__(self, values: Sequence[Value] | None = None) -> None:
-        self._values = values
+    def __init__(self, values: Sequence[Value] | None = None, connection_charset: str = "utf8mb4") -> None:
+        self._values, self._charset = values, connection_charset
         #: The indexes of the literals that the results so far depend on.
         self.used_params: set[int] = set()
         #: A derived table's column may be used many times, at each of many levels.
@@ -171,6 +173,8 @@ class Lengths:
         if name == "literal" and t.integral:
             value = self._value(e)
             return len(str(abs(value))) if isinstance(value, int) else _BIGINT_CHARS - 1
+        if name == "unix_timestamp":
+            return _UNIX_TIMESTAMP_DIGITS + scale
         if name == "literal":
             return max(t.precision, scale + 1)
         if name in ("add", "sub") and len(operands) == 2:
@@ -233,6 +237,8 @@ class Lengths:
             return _STRING_CHARS[name]
         if name in DATE_ARITHMETIC:
             return _DATE_STRING_CHARS
+        if name == "introducer" and t.kind == "binary" and isinstance(text := self._value(operands[0]), str):
+            return len(text.encode(errors="replace"))
         if operands and (name in PASS_FIRST or name in ("cast", "collate", "introducer")):
             return self._chars_in(operands[0], t)
         if name in CHOICES or name in ("lag", "lead"):
@@ -253,7 +259,7 @@ class Lengths:
     def _call_chars(self, e: TrimmedItem, lengths: Sequence[int]) -> int | None:
         """Return the length for a function whose rule needs more than a `LengthRule` gets, else None."""
         operands = e.args
-        size_bytes = lengths[0] * get_bytes_per_char(operands[0].type) if operands else 0
+        size_bytes = lengths[0] * get_bytes_per_char(operands[0].type, self._charset) if operands else 0
         match e.operation:
             case "hex":
                 return 16 if operands[0].type.numeric else 2 * size_bytes
@@ -262,6 +268,8 @@ class Lengths:
             case "to_base64":
                 chars = (size_bytes + 2) // 3 * 4
                 return chars + max(chars - 1, 0) // 76
+            case "from_base64":
+                return lengths[0] * 3 // 4
             case "sha2":
                 bits = self._integer(operands[1])
                 return (bits or 256) // 4 if bits in (0, 224, 256, 384, 512) else 128

@@ -21,6 +21,22 @@ _STRICT = frozenset((
     "instr", "strcmp", "find_in_set", "period_add", "period_diff", "greatest", "least", "any_value", "case",
     "last_insert_id",
 ))  # fmt: skip
+#: String operations that MySQL reports as nullable in strict mode, and otherwise only if an operand is.
+_STRICT_STRINGS = frozenset((
+    "concat", "concat_ws", "cast", "convert", "binary", "collate", "hex", "md5", "sha1", "upper", "lower", "ucase",
+    "lcase", "trim", "ltrim", "rtrim", "replace", "reverse", "soundex", "substring_index", "repeat", "left", "right",
+    "lpad", "rpad", "quote", "space", "format", "substring", "substr", "char", "to_base64", "insert", "make_set",
+    "export_set", "uuid",
+))  # fmt: skip
+
+
+def is_present_without_strict_mode(e: TrimmedItem) -> bool:
+    """Return True for a string operation that is nullable only in strict mode."""
+    if e.operation not in _STRICT_STRINGS or e.type.kind not in ("string", "binary"):
+        return False
+    if e.operation in ("repeat", "space", "lpad", "rpad") and e.args[e.operation != "space"].operation != "literal":
+        return False
+    return all(not operand.nullable or is_present_without_strict_mode(operand) for operand in e.args)
 
 
 def is_nullable(e: TrimmedItem, nullables: Sequence[bool], rule: bool | Callable[[Sequence[bool]], bool]) -> bool:
@@ -32,6 +48,8 @@ def is_nullable(e: TrimmedItem, nullables: Sequence[bool], rule: bool | Callable
         # A string that is compared with a date, or chosen instead of one, may fail to convert.
         mixes_dates = any(one.type.temporal for one in operands) and any(one.type.textual for one in operands)
         return any(nullables) or (mixes_dates and name != "case" and t.kind != "double")
-    if name in ("collate", "introducer"):
+    if name == "unix_timestamp":
+        return any(nullables) or not all(one.type.temporal for one in operands)
+    if name == "introducer" or (name == "collate" and t.kind == "binary"):
         return nullables[0] or t.kind not in ("binary", operands[0].type.kind)
     return rule(nullables) if callable(rule) else rule

@@ -1,4 +1,4 @@
-"""Turns a trimmed select item into its definition on the wire and into the type of a stored column."""
+"""Turns a trimmed select item into its definition on the wire."""
 
 from __future__ import annotations
 
@@ -31,17 +31,16 @@ from aurora_mysql.sql.type_rules.lengths import (
 from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer expression becomes a TEXT or a BLOB column, as in MySQL.
-_MAX_VARCHAR_CHARS = 512
-#: A longer integer becomes a BIGINT column.
-_MAX_INT_CHARS = 10
-_INTEGER_TYPES = ("tinyint", "smallint", "mediumint", "int", "bigint")
+MAX_VARCHAR_CHARS = 512
+INTEGER_TYPES = ("tinyint", "smallint", "mediumint", "int", "bigint")
+RANKINGS = ("row_number", "rank", "dense_rank", "ntile")
 _MEDIUM_BLOB, _LONG_BLOB, _BLOB, _VAR_STRING, _STRING = 250, 251, 252, 253, 254
 #: The length that MySQL announces for a string function's result if it knows no bound.
 _UNBOUNDED_WIRE_CHARS = 1 << 24
 _MAX_LENGTH = 0xFFFFFFFF
 
 
-def _find_sources(e: TrimmedItem) -> list[ColumnType] | None:
+def find_sources(e: TrimmedItem) -> list[ColumnType] | None:
     """Return the declared types of the columns whose values `e` returns, or None if it may return anything else."""
     if e.type.kind == "null":
         return []
@@ -49,21 +48,21 @@ def _find_sources(e: TrimmedItem) -> list[ColumnType] | None:
         return [e.type.declared] if e.type.declared is not None else None
     sources: list[ColumnType] = []
     for operand in e.args if e.operation in CHOICES else e.args[:1]:
-        if (found := _find_sources(operand)) is None:
+        if (found := find_sources(operand)) is None:
             return None
         sources += found
     return sources
 
 
-def _choose_base_type(e: TrimmedItem, t: SqlType) -> ColumnType:
+def choose_base_type(e: TrimmedItem, t: SqlType) -> ColumnType:
     """Return the type of `e` apart from its length. A choice between integer columns has the widest one's type."""
-    sources = _find_sources(e) if t.kind in ("int", "uint") and e.operation != "derived" else None
+    sources = find_sources(e) if t.kind in ("int", "uint") and e.operation != "derived" else None
     is_unsigned = t.kind == "uint"
-    if not sources or not all(s.name in _INTEGER_TYPES and s.unsigned == is_unsigned for s in sources):
+    if not sources or not all(s.name in INTEGER_TYPES and s.unsigned == is_unsigned for s in sources):
         return types.result_type(t)
     if t.declared is not None and t.declared.zerofill:
         return t.declared
-    name = max((s.name for s in sources), key=_INTEGER_TYPES.index)
+    name = max((s.name for s in sources), key=INTEGER_TYPES.index)
     if e.operation in ("first_value", "last_value", "nth_value"):
         name = "bigint" if name in ("int", "bigint") else "int"
     return ColumnType(name, unsigned=is_unsigned)
@@ -71,7 +70,7 @@ def _choose_base_type(e: TrimmedItem, t: SqlType) -> ColumnType:
 
 def define_column(name: str, e: TrimmedItem, t: SqlType, lengths: Lengths) -> ResultColumn:
     """Return the wire definition of a column of type `t` that `e` computes."""
-    column = from_type(name, _choose_base_type(e, t))
+    column = from_type(name, choose_base_type(e, t))
     if column.type_code in (_BLOB, _VAR_STRING, _STRING) and t.kind != "null":
         _set_string_length(column, e, t, lengths)
     elif t.kind == "json":
@@ -84,7 +83,7 @@ def define_column(name: str, e: TrimmedItem, t: SqlType, lengths: Lengths) -> Re
             column.flags &= ~BINARY
     elif t.numeric and t.kind != "bit" and not column.flags & ZEROFILL:
         column.length_bytes = lengths.chars(e)
-        if e.operation in ("row_number", "rank", "dense_rank", "ntile"):
+        if e.operation in RANKINGS:
             column.flags |= UNSIGNED
     return column
 
@@ -99,7 +98,7 @@ def _set_string_length(column: ResultColumn, e: TrimmedItem, t: SqlType, lengths
         column.flags &= ~BLOB
     if e.operation.startswith("json"):
         column.flags |= BINARY
-    if e.operation == "group_concat" and chars > _MAX_VARCHAR_CHARS:
+    if e.operation == "group_concat" and chars > MAX_VARCHAR_CHARS:
         column.type_code, column.length_bytes = _LONG_BLOB, min(size_bytes * width, _MAX_LENGTH)
     elif size_bytes > TEXT_BYTES["text"] or column.type_code == _BLOB:
         if e.operation in CHOICES or e.operation in PASS_FIRST or t.declared is not None:
@@ -114,7 +113,7 @@ def _set_string_length(column: ResultColumn, e: TrimmedItem, t: SqlType, lengths
         if e.operation in DATE_ARITHMETIC:
             column.type_code = _STRING
         elif not column.flags & (ENUM | SET) and t.declared is None:
-            sources = _find_sources(e)
+            sources = find_sources(e)
             is_fixed = sources and all(source.name in ("char", "binary") for source in sources)
             column.type_code = _STRING if is_fixed else _VAR_STRING
 
@@ -132,28 +131,3 @@ class ItemSizer:
         if (sized.type_code, sized.length_bytes) == (column.type_code, column.length_bytes):
             return column
         return replace(column, type_code=sized.type_code, length_bytes=sized.length_bytes)
-
-
-def choose_column_type(e: TrimmedItem | None, t: SqlType, chars: int) -> ColumnType:
-    """Return the type of a table or view column for values of type `t` that have at most `chars` characters."""
-    if t.kind == "null":
-        return ColumnType("binary", 0)
-    if t.declared is not None:
-        return t.declared
-    result = types.result_type(t) if e is None else _choose_base_type(e, t)
-    is_extreme = e is not None and e.operation in ("min", "max")
-    if result.name in _INTEGER_TYPES and not is_extreme and (chars <= _MAX_INT_CHARS or t.precision == 1):
-        return replace(result, name="int")
-    if t.kind == "decimal" and e is not None:
-        # More digits would need the slow representation of wide decimals.
-        precision = Lengths().precision(e)
-        return replace(result, length=precision, scale=t.decimals) if precision <= types.MAX_DIGITS else result
-    if t.kind not in ("string", "binary"):
-        return result
-    if t.kind == "string":
-        result = replace(result, charset=str(result.collation).partition("_")[0])
-    if chars <= _MAX_VARCHAR_CHARS:
-        return replace(result, length=chars)
-    base, size_bytes = "text" if t.kind == "string" else "blob", chars * get_bytes_per_char(t)
-    prefix = next((size for size in ("", "medium") if size_bytes <= TEXT_BYTES[size + base]), "long")
-    return replace(result, name=prefix + base, length=None)

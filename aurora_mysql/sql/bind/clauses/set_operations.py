@@ -51,6 +51,8 @@ def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Sco
         return apply_order_and_limit(queries, _combine(context, node, branches, keeps_order=keeps_order), node, parent)
     # Cast the first branch directly to the common type. Casting pair by pair would lose digits.
     columns = _unify_branches(context, branches)
+    for column, own in zip(columns, branches[0].columns, strict=True):
+        column.nullable = own.nullable
     query: BoundQuery = ConvertedQuery(columns, convert_branch(branches[0], columns), branches[0])
     for level, side in zip(levels, branches[1:], strict=True):
         combined = _combine(context, level, [query, side], keeps_order=keeps_order)
@@ -69,6 +71,10 @@ def _combine(
     context: BindContext, node: exp.SetOperation, branches: list[BoundQuery], *, keeps_order: bool
 ) -> BoundQuery:
     columns, is_distinct = _unify_branches(context, branches), bool(node.args.get("distinct"))
+    for at, column in enumerate(columns if node.key != "union" else ()):
+        column.nullable = all(
+            one.columns[at].nullable for one in (branches if node.key == "intersect" else branches[:1])
+        )
     row, converted = CurrentRow("", len(columns)), tuple(convert_branch(branch, columns) for branch in branches)
     row_form = SetOperation(node.key, is_distinct, converted, row, make_row_keys(row, columns))
     return BoundSetOperation(columns, row_form, node.key, is_distinct, branches, keeps_order=keeps_order)

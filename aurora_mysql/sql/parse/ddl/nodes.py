@@ -49,6 +49,12 @@ class ColumnSpec:
     checks: list[CheckSpec] = field(default_factory=list)
     first: bool = False
     after: str | None = None
+    #: `charset` and `collation` come from a query, not from a clause.
+    inherits_collation: bool = False
+
+    @property
+    def declares_collation(self) -> bool:
+        return not self.inherits_collation and bool(self.charset or self.collation or self.binary_collation)
 
 
 @dataclass

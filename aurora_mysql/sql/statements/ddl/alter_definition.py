@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
+from aurora_mysql.catalog.declared_collations import has_declared_collation, with_declared_collations
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
 from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
@@ -87,7 +88,15 @@ def alter_definition(
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
     altered.table = with_histograms(altered.table, _keep_histograms(table, altered, spec))
+    altered.table = with_declared_collations(altered.table, _list_declared_collations(table, altered, spec))
     return altered
+
+
+def _list_declared_collations(table: Table, altered: AlteredTable, spec: AlterSpec) -> set[str]:
+    before = {column.name for column in table.columns if has_declared_collation(table, column)}
+    declared = {name: old in before for name, old in altered.origin.items()}
+    declared |= {one.column.name.lower(): one.column.declares_collation for one in spec.actions if one.column}
+    return {name for name, is_declared in declared.items() if is_declared}
 
 
 def _keep_histograms(table: Table, altered: AlteredTable, spec: AlterSpec) -> dict[str, str]:

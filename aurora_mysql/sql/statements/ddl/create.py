@@ -8,6 +8,7 @@ import time
 from collections.abc import Mapping, Sequence
 
 from aurora_mysql.catalog.collations.charsets import resolve
+from aurora_mysql.catalog.declared_collations import with_declared_collations
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
 from aurora_mysql.catalog.histograms import with_histograms
 from aurora_mysql.catalog.model import Catalog, Database, Table
@@ -63,6 +64,7 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
         create_time_us=time.time_ns() // 1000,
         options=filter_stored_options(spec.options),
     )
+    table = with_declared_collations(table, {c.name.lower() for c in spec.columns if c.declares_collation})
     table = with_current_keys(finish_table(table))
     table = add_checks(table, [c for column in spec.columns for c in column.checks] + spec.checks, catalog)
     clause_names = [index.name for index in indexes[sum(column.primary for column in spec.columns) :]]

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
+from aurora_mysql.catalog.declared_collations import has_declared_collation
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -35,6 +36,8 @@ from aurora_mysql.sql.statements.dml.insert import InsertPlan, read_query
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.type_rules.nullability import is_present_without_strict_mode
+from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 
 #: A key that no real table can have.
 _SCRATCH_KEY = ("#", "#filling")
@@ -92,28 +95,34 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
     return SelectResult(outputs, rows)
 
 
-def add_selected_columns(spec: TableSpec, selected: SelectResult) -> TableSpec:
+def add_selected_columns(run: DdlRun, spec: TableSpec, selected: SelectResult) -> TableSpec:
     """Return `spec` with the query's columns last. A declared column of the same name supplies the definition."""
     declared = {c.name.lower(): c for c in spec.columns}
     from_select = []
     primary = {part[0].lower() for key in spec.keys if key.kind == "PRIMARY" for part in key.parts}
     for output in selected.columns:
         defined = declared.pop(output.name.lower(), None)
-        from_select.append(
-            defined or _to_column_spec(output, nullable=output.nullable and output.name.lower() not in primary)
-        )
+        nullable = output.nullable and output.name.lower() not in primary
+        from_select.append(defined or _to_column_spec(run, output, nullable=nullable))
     return dataclasses.replace(spec, columns=[*declared.values(), *from_select])
 
 
-def _to_column_spec(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
+def _define_computed_column(run: DdlRun, output: OutputColumn, *, nullable: bool) -> ColumnSpec:
+    kind = derive_stored_type(output, run.ctx.settings.collation_connection)
+    if not run.strict and output.origin is not None and is_present_without_strict_mode(output.origin.value):
+        nullable = False
+    spec = ColumnSpec(output.name, kind, kind.charset, kind.collation, nullable, inherits_collation=True)
+    is_required = output.view_column is not None and bool(output.view_column.flags & NO_DEFAULT_VALUE)
+    forbids_zero = output.type.kind in ("date", "datetime") and run.strict and not run.dates.zero
+    if not (nullable or is_required or forbids_zero) and (zero := format_zero_value(kind)) is not None:
+        spec.default, spec.default_kind = zero, "literal"
+    return spec
+
+
+def _to_column_spec(run: DdlRun, output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     column = output.column
     if column is None or output.table is None:
-        kind = derive_stored_type(output)
-        spec = ColumnSpec(output.name, kind, charset=kind.charset, collation=kind.collation, nullable=nullable)
-        is_required = output.view_column is not None and bool(output.view_column.flags & NO_DEFAULT_VALUE)
-        if not nullable and not is_required and (output.type.numeric or kind.name in ("varchar", "varbinary")):
-            spec.default, spec.default_kind = "0" if output.type.numeric else "''", "literal"
-        return spec
+        return _define_computed_column(run, output, nullable=nullable)
     spec = ColumnSpec(
         output.name,
         column.type,
@@ -122,6 +131,7 @@ def _to_column_spec(output: OutputColumn, *, nullable: bool) -> ColumnSpec:
         nullable=nullable,
         comment=column.comment,
         on_update=column.on_update,
+        inherits_collation=not has_declared_collation(output.table, column),
     )
     if column.default is not None:
         spec.default = column.default

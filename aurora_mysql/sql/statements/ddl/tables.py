@@ -72,7 +72,7 @@ async def _create_from_select(run: DdlRun, spec: TableSpec) -> Result:
     apply_implicit_timestamps(run, spec.columns)
     selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
     catalog = run.catalog
-    table, spec = await _define_table(run, add_selected_columns(spec, selected))
+    table, spec = await _define_table(run, add_selected_columns(run, spec, selected))
     async with AsyncExitStack() as stack:
         for parent in sorted(_list_parents(run, table), key=lambda parent: parent.id):
             await (await stack.enter_async_context(engine.with_alter_turn(ctx, parent))).lock_table()

@@ -62,7 +62,7 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
     selected = None
     if spec.select:
         selected = await run_select(run, spec.select, is_strict=run.strict and not spec.ignore_rows)
-        spec = add_selected_columns(spec, selected)
+        spec = add_selected_columns(run, spec, selected)
     empty_catalog = Catalog(next_table_id=next_temporary_id())
     if spec.like is not None:
         source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)

@@ -6,6 +6,7 @@ import datetime as dt
 import re
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.catalog.declared_collations import has_declared_collation
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
 from aurora_mysql.catalog.timestamp_default import local_default
@@ -108,10 +109,11 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
     t = column.type
     text = f"{backtick(column.name)} {type_text(t)}"
     if t.charset is not None and t.collation is not None:
-        if t.collation != table.collation:
-            text += f" CHARACTER SET {t.charset} COLLATE {t.collation}"
-        elif t.collation != _default_collation(t.charset):
-            # MySQL always prints a collation that is not the character set's default.
+        is_declared, differs = has_declared_collation(table, column), t.collation != table.collation
+        if is_declared or differs:
+            text += f" CHARACTER SET {t.charset}"
+        # The default of utf8mb4 is printed too, because MySQL 5.7 has another.
+        if is_declared or t.collation != _default_collation(t.charset) or (differs and t.charset == "utf8mb4"):
             text += f" COLLATE {t.collation}"
     if column.generated is not None:
         kind = "STORED" if column.generated_stored else "VIRTUAL"

@@ -19,6 +19,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable
+from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 
 
 def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:
@@ -47,7 +48,9 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
         return []
     columns = []
     for name, output in zip(view.columns, results, strict=False):
-        base = output.column or Column(name, derive_stored_type(output))
+        if (base := output.column) is None:
+            kind = derive_stored_type(output, view.collation, is_view=True)
+            base = Column(name, kind, default=None if output.nullable else format_zero_value(kind))
         default = "0" if base.auto_increment else base.default
         columns.append(
             Column(

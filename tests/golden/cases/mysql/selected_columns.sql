@@ -1,0 +1,42 @@
+-- The columns that CREATE TABLE ... SELECT and views make for expressions.
+CREATE TABLE parcel (size TINYINT, boxes TINYINT UNSIGNED, fee DECIMAL(6,2) UNSIGNED, kg DOUBLE(7,2), born YEAR, state ENUM('new','sent'), label VARCHAR(8) NOT NULL, note TEXT, sent TIMESTAMP(2) NOT NULL, due TIME NOT NULL);
+INSERT INTO parcel VALUES (-3, 200, 4.5, 1.25, 2020, 'sent', 'Ab', 'x', '2031-02-03 04:05:06.5', '10:00:00');
+CREATE TABLE choices SELECT IFNULL(size, size) a, IFNULL(fee, NULL) b, IFNULL(kg, kg) c, COALESCE(born, born) d, COALESCE(note, label) e, GREATEST(sent, sent) f, IF(size, due, due) g, RANK() OVER () h, UNIX_TIMESTAMP(sent) i FROM parcel;
+SHOW CREATE TABLE choices;
+SELECT a, b, c, d, e, f, g, h FROM choices;
+CREATE TABLE latest SELECT MAX(state) state FROM parcel;
+SHOW CREATE TABLE latest;
+SELECT * FROM latest;
+CREATE TABLE united SELECT 7 a, size b, state c FROM parcel UNION ALL SELECT 8, boxes, NULL FROM parcel;
+SHOW CREATE TABLE united;
+SELECT * FROM united ORDER BY a;
+CREATE TABLE shared SELECT 7 a INTERSECT SELECT size FROM parcel;
+SHOW CREATE TABLE shared;
+CREATE TABLE rest SELECT 7 a, size b FROM parcel EXCEPT SELECT size, 7 FROM parcel;
+SHOW CREATE TABLE rest;
+CREATE VIEW totals AS SELECT COUNT(*) n, 2.5 rate, 'kg' unit, CURDATE() today, LENGTH(label) bytes FROM parcel GROUP BY label;
+DESCRIBE totals;
+-- Literals have the connection's collation.
+SET NAMES utf8mb4 COLLATE utf8mb4_bin;
+CREATE TABLE exact SELECT 'Ab' s, _latin2'x' other, _binary'xy' bytes;
+SET NAMES latin1;
+SET sql_mode = '';
+CREATE TABLE lenient SELECT UPPER(label) a, CONCAT(due) b, TO_BASE64('four') c, GREATEST(sent, sent) d FROM parcel;
+SET NAMES utf8mb4;
+SET sql_mode = DEFAULT;
+SELECT COUNT(*) FROM exact WHERE s = 'ab';
+SHOW CREATE TABLE exact;
+SHOW CREATE TABLE lenient;
+-- A column shows its collation if that was declared, even if it is the table's.
+CREATE TABLE words (plain CHAR(2), declared CHAR(2) CHARACTER SET latin1) CHARSET latin1;
+SHOW CREATE TABLE words;
+ALTER TABLE words DEFAULT CHARSET utf8mb4, RENAME COLUMN declared TO renamed, ADD added CHAR(2) COLLATE utf8mb4_0900_ai_ci;
+SHOW CREATE TABLE words;
+CREATE TABLE words_like LIKE words;
+SHOW CREATE TABLE words_like;
+CREATE TABLE words_selected SELECT * FROM words;
+SHOW CREATE TABLE words_selected;
+ALTER TABLE words MODIFY added CHAR(2);
+SHOW CREATE TABLE words;
+ALTER TABLE words CONVERT TO CHARACTER SET utf8mb4;
+SHOW CREATE TABLE words;
