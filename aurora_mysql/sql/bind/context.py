@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -48,6 +49,8 @@ class BindContext:
     is_for_rows_only: bool = False
     #: Set for a value that is compiled for one execution of a write. It is "shared" by all rows, or is in VALUES.
     written_value: Literal["shared", "single"] | None = None
+    #: Has the positions in its sequence for each RAND(seed) of a shared value, in the order of binding.
+    rand_positions: Iterator[Iterator[int]] | None = None
     #: The statement runs `calls` before any of its programs, which may therefore read the results.
     runs_calls_first: bool = False
     #: The statement has a set operation.

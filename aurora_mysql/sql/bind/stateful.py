@@ -107,9 +107,12 @@ class StatefulStatement:
             if fallback is not None:
                 self.fallbacks[value] = fallback
 
-    def supply(self, node: exp.Expression, columns: Sequence[OutputColumn]) -> Select:
+    def list_outer_reads(self, node: exp.Expression) -> OuterReads:
+        return [(part, self.bound[id(part)]) for part in list_nodes(node) if id(part) in self.outer_reads]
+
+    def supply(self, node: exp.Expression, columns: Sequence[OutputColumn], reads: OuterReads | None = None) -> Select:
         """Return the row form of a subquery of the block, which runs as a statement of its own."""
-        reads = [(part, self.bound[id(part)]) for part in list_nodes(node) if id(part) in self.outer_reads]
+        reads = self.list_outer_reads(node) if reads is None else reads
         arguments, self.is_reusable = tuple(get_row_form(e) for _, e in reads), False
         source = SuppliedSource("", self.make_loader(node, reads), len(columns), arguments, self.is_stateful(node))
         items = (tree.ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns))

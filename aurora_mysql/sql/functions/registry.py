@@ -133,8 +133,6 @@ class Function:
     slow: bool = False
     #: The row executor's operation on the coerced arguments. `evaluate` is its fallback.
     opcode: tree.Opcode | None = None
-    #: Returns False for arguments that `evaluate` and `opcode` don't handle, so that DuckDB computes the call.
-    body_applies: Callable[[Sequence[BoundExpr]], bool] | None = None
     #: A DuckDB form for all arguments, as a `str.format` template over the coerced arguments.
     sql: str | None = None
     #: The name under which DuckDB calls `evaluate`. Old writers send these names to new readers, so never change one.

@@ -8,6 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.values.zero_date import decode_zero_date
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.index_lookups import add_array_lookups, add_lookups
@@ -67,7 +68,6 @@ CONVERSIONS: dict[parameters.Parameter, Callable[[Expr], Expr]] = {
     parameters.DOUBLE: to_double,
     parameters.DATETIME: conversions.to_calendar_datetime,
     parameters.DATE: conversions.to_calendar_datetime,
-    parameters.DATETIME_OR_ZERO: conversions.to_datetime,
     parameters.TIME: conversions.to_time,
     parameters.JSON_VALUE: to_json,
     parameters.DOCUMENT: conversions.to_document,
@@ -150,7 +150,6 @@ def _build_row_form(context: BindContext, e: FunctionCall) -> Expr:
 def build_declared(e: FunctionCall) -> Expr:
     """Return the call of the opcode or the Python body that the function declares."""
     function = FUNCTIONS[e.operation]
-    require(function.body_applies is None or function.body_applies(e.args))
     return call_python(e) if function.opcode is None else call_opcode(e, function.opcode)
 
 
@@ -195,9 +194,7 @@ def find_body(e: FunctionCall) -> PythonFunction | None:
         if not handles_null and None in arguments:
             return None
         result = evaluate(*arguments, *(warning_token(run.ctx, None) if one is ... else one for one in more))
-        if is_temporal and isinstance(result, str):
-            raise tree.RestartInDuckDB  # a zero date
-        return result
+        return decode_zero_date(result) if is_temporal and isinstance(result, str) else result
 
     return PythonFunction(call_body, is_slow=function.slow, is_pure=not function.slow and ... not in more)
 

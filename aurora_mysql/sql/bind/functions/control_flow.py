@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.operations.branches import bind_coalesce, unify_branches
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
-from aurora_mysql.sql.bind.row_forms.conversions import convert
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, require, share
+from aurora_mysql.sql.bind.row_forms.conversions import convert, to_datetime, to_text
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_literal, measure_datetime_type
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
+from aurora_mysql.sql.udf.registry import find_udf
+from aurora_mysql.sql.udf.temporal_text import datetime_text
 
 
 def forward_argument(e: FunctionCall, arg: BoundExpr) -> FunctionCall:
@@ -52,18 +59,36 @@ def _bind_extreme(binder: Binder, e: FunctionCall) -> None:
     e.is_date_string = t.kind == "string" and not kinds.isdisjoint(("date", "datetime"))
 
 
+def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
+    """Compare dates with values that may be dates. If one is invalid, GREATEST ignores it and LEAST compares texts."""
+    is_least, count, collation = e.operation == "least", len(e.args), e.type.collation or CONNECTION_COLLATION
+    has_time = any(arg.type.kind == "datetime" for arg in e.args)
+    lengths = [0 if arg.type.kind == "string" and arg.is_literal else measure_datetime_type(arg.type) for arg in e.args]
+
+    def choose(_: tree.Run, *values: Any) -> object:
+        texts, dates = values[:count], [date for date in values[count:] if date is not None]
+        if len(dates) < count and not is_stored:
+            raise tree.RestartInDuckDB  # a query's number of warnings must not depend on its executor
+        if is_least and len(dates) < count:
+            return find_udf("my_least")(collation, *texts)
+        date = min(dates) if is_least else max(dates)
+        text = date.text(6) if isinstance(date, ZeroDate) else datetime_text(date, 6)
+        length = max(known or measure_datetime_literal(one) for known, one in zip(lengths, texts, strict=True))
+        return text[:length] if has_time else text.partition(" ")[0]
+
+    dates = (to_datetime(value if value.type.temporal else to_text(value)) for value in e.values)
+    result = tree.PythonCall(e.type, (*map(to_text, e.values), *dates), function=tree.PythonFunction(choose))
+    has_null = tree.Or(types.BOOL, tuple(map(is_null, e.values)))
+    return share(e.values, tree.Case(e.type, (logic("not", has_null), result, constant(None))))
+
+
 @row_rule("greatest", "least")
 def _build_extreme(context: BindContext, e: FunctionCall) -> Expr:
     t, operator = e.type, ">" if e.operation == "greatest" else "<"
-    is_uniform = t.kind in ("string", "binary", "date", "datetime", "time") and all(
-        arg.type.kind == t.kind for arg in e.args
-    )
-    require(
-        is_uniform
-        or (t.kind in ("string", "json") and any(arg.type.kind == "json" for arg in e.args) and not e.is_date_string)
-        or all(arg.type.numeric for arg in e.args)
-        or {arg.type.kind for arg in e.args} == {"date", "datetime"}
-    )
+    if not e.keywords:
+        return share(e.values, constant(None))
+    if e.is_date_string:
+        return _build_extreme_date(e, is_stored=context.plan_ctx.stores_values)
     result, *others = (relabel(convert(value, t), t) for value in e.values)
     for other in others:
         collation = (t.collation or context.settings.collation_connection) if t.kind == "string" else None

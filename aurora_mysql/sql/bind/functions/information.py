@@ -83,6 +83,9 @@ def _build_last_insert_id(_: BindContext, e: FunctionCall) -> Expr:
     )
 
 
+row_rule("benchmark")(lambda _, e: tree.Constant(e.type, value=0))
+
+
 async def _sleep_for_row(_: Any, ctx: SessionContext, values: list[Any]) -> int:
     if values[0] is None or values[0] < 0:
         raise mysql_error(1210, "sleep")

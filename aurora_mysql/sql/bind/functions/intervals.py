@@ -18,15 +18,16 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
     is_numeric_text,
     to_any_number,
-    to_datetime,
+    to_calendar_datetime,
     to_double,
     to_int,
     to_number,
     to_text,
+    udf,
     unwrap_json,
 )
-from aurora_mysql.sql.bind.row_forms.dates import check_date, make_shift_opcode, make_unit_opcode
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, require, share
+from aurora_mysql.sql.bind.row_forms.dates import check_calendar_date, check_date, make_shift_opcode, make_unit_opcode
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -120,38 +121,47 @@ def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
     if "null" in (value.type.kind, amount.type.kind):
         return constant(None)
     amount, value = _convert_amount(amount, unit), unwrap_json(value)
+    if e.args[0].may_be_time:  # a time from ADDTIME counts as a time of today
+        value = to_text(to_calendar_datetime(value))
     is_simple = "_" not in unit and (amount.type.integral or (amount.type.kind == "string" and unit != "SECOND"))
     if not value.type.temporal and not (is_simple and value.type.kind == "string" and unit != "MICROSECOND"):
-        require(not e.args[0].may_be_time)
         text = call_udf(t, "my_number_digits", to_double(value), warns=True) if value.type.numeric else to_text(value)
         return call_udf(t, "my_date_add_text", text, to_text(amount), unit, sign, warns=True)
     if t.kind == "time":
         return call_udf(t, "my_time_add", value, to_text(amount), unit, sign, warns=True)
     if not is_simple:
         shifted = call_udf(
-            types.datetime(6), "my_date_add", to_datetime(value), to_text(amount), unit, sign, warns=True
+            types.datetime(6),
+            "my_date_add",
+            to_calendar_datetime(value, warns=True),
+            to_text(amount),
+            unit,
+            sign,
+            warns=True,
         )
         return cast(t, shifted, "date") if t.kind == "date" else shifted
+    shared: list[Expr] = []
     if amount.type.kind == "string":
-        amount = cast(types.INT, amount, "int")
+        amount = call(types.INT, {"convert": "int"}, amount, fallback=udf("my_int", warns=True))
+        amount = tree.Case(types.INT, (is_null(value), constant(None), amount))  # NULL needs no warning about it
+        shared.append(value)
     result = call(
         types.datetime(t.scale),
         make_shift_opcode(unit, sign),
         value if value.type.kind == "string" else check_date(value),
         amount,
-        fallback=zero_dates.SHIFT,
+        fallback=zero_dates.make_shift_fallback(unit, sign),
     )
     if t.kind == "datetime":
-        return result
+        return share(shared, result)
     date = cast(types.DATE, result, "date")
     if t.kind == "date":
-        return date
+        return share(shared, date)
     # The result for a string in a standard format is as long as that string, unless the unit needs more.
     length = call(types.INT, {"string": "length"}, value)
     is_date, is_datetime = (
         tree.Comparison(types.BOOL, (length, constant(chars)), operator="=") for chars in (_DATE_CHARS, _DATETIME_CHARS)
     )
-    require(not e.args[0].may_be_time)
     other = call_udf(t, "my_date_add_text", value, to_text(amount), unit, sign, warns=True)
     branches = is_date, to_text(date if unit in DATE_UNITS else result), is_datetime, to_text(result)
     return share([value], tree.Case(t, (*branches, is_null(value), constant(None), other)))
@@ -166,5 +176,8 @@ def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bo
 @row_rule("timestampdiff")
 def _build_timestampdiff(_: BindContext, e: FunctionCall) -> Expr:
     return call(
-        e.type, make_unit_opcode("count", e.keywords[0]), *map(check_date, e.values), fallback=zero_dates.TO_NULL
+        e.type,
+        make_unit_opcode("count", e.keywords[0]),
+        *map(check_calendar_date, e.values),
+        fallback=zero_dates.TO_NULL,
     )

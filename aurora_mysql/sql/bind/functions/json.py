@@ -174,3 +174,8 @@ def _build_json_object(context: BindContext, e: FunctionCall) -> Expr:
         return body.call(run, *(one if at % 2 else json.loads(one) for at, one in enumerate(arguments)))
 
     return call(e.type, {"json": "object"}, *operands, fallback=PythonFunction(unquote_keys))
+
+
+@row_rule("json_valid")
+def _build_valid(_: BindContext, e: FunctionCall) -> Expr:
+    return share(e.values, constant(0)) if e.args[0].type.numeric else call_python(e)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import count, repeat
+from itertools import repeat
 
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, build_declared, row_rule
@@ -10,16 +10,26 @@ from aurora_mysql.sql.bind.functions.control_flow import forward_argument
 from aurora_mysql.sql.bind.operations.operators import bind_remainder, get_signedness, make_quotient, to_operands
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
-from aurora_mysql.sql.bind.row_forms.conversions import compute, conform, to_any_number, to_double, to_int, to_number
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
+from aurora_mysql.sql.bind.row_forms.conversions import (
+    compute,
+    conform,
+    to_any_number,
+    to_double,
+    to_int,
+    to_number,
+    udf,
+)
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, require, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions.scalar.numeric import derive_rounded_type, find_integer_literal, read_constant_integer
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.udf.diagnostics import no_logarithm
 from aurora_mysql.sql.udf.numeric import rand_seed
 
 #: No number has a digit this far from its point.
@@ -60,7 +70,9 @@ def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
     require(t.kind == "double" or value.type.kind != "double")
     rounding = "nearest" if e.operation == "round" else e.operation
     opcode = make_opcode("arithmetic", "round", rounding, get_signedness(value.type))
-    return conform(call(value.type, opcode, value, decimals), t)
+    has_body = t.kind == "double" and e.operation in ("round", "truncate")
+    fallback = udf("my_round_double", e.operation == "round") if has_body else None
+    return conform(call(value.type, opcode, value, decimals, fallback=fallback), t)
 
 
 @row_rule("abs")
@@ -84,10 +96,19 @@ def _build_bit_count(_: BindContext, e: FunctionCall) -> Expr:
     return build_declared(e)
 
 
-@row_rule("log")
+def _refuse_logarithm(run: tree.Run, *_: float) -> None:
+    no_logarithm(warning_token(run.ctx, None), 0)
+
+
+@row_rule("log", "ln", "log2", "log10")
 def _build_log(_: BindContext, e: FunctionCall) -> Expr:
-    *base, natural = (call(types.DOUBLE, {"math": "ln"}, to_double(value)) for value in e.values)
-    return make_quotient(e.type, (natural, *base)) if base else natural
+    name, refuse = "ln" if e.operation == "log" else e.operation, tree.PythonFunction(_refuse_logarithm)
+    *base, result = (call(types.DOUBLE, {"math": name}, to_double(value), fallback=refuse) for value in e.values)
+    if not base:
+        return result
+    return share(
+        base, tree.Case(e.type, (is_null(*base), constant(None), make_quotient(e.type, (result, *base), refuse)))
+    )
 
 
 @row_rule("rand")
@@ -96,6 +117,6 @@ def _build_rand(context: BindContext, e: FunctionCall) -> Expr:
         return tree.Random(e.type)
     require(context.written_value)  # the position in the sequence belongs to one execution
     is_sequence = context.written_value == "shared" and not Dependencies().find(e.values[0])
-    positions = count() if is_sequence else repeat(0)
+    positions = next(context.rand_positions) if is_sequence and context.rand_positions else repeat(0)
     function = tree.PythonFunction(lambda _, seed: rand_seed(seed or 0, next(positions)))
     return tree.PythonCall(e.type, (to_int(e.values[0]),), function=function, is_stateful=True)

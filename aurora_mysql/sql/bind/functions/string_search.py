@@ -14,8 +14,8 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, convert_arguments, make_call, row_rule
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.comparisons import compare
-from aurora_mysql.sql.bind.row_forms.conversions import call_udf, to_int, to_text, udf
+from aurora_mysql.sql.bind.row_forms.comparisons import compare, to_compared_text
+from aurora_mysql.sql.bind.row_forms.conversions import call_udf, to_double, to_int, to_text, udf
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -77,14 +77,15 @@ binds_call("field")(lambda binder, e: check_mix(binder.context.settings, e.args,
 
 @row_rule("field")
 def _build_field(context: BindContext, e: FunctionCall) -> Expr:
-    subject, *choices = e.args
-    require(
-        {arg.type.kind for arg in e.args} in ({"string"}, {"binary"}, {"date"})
-        or all(arg.type.numeric for arg in e.args)
-    )
+    if all(arg.type.numeric for arg in e.args) or {arg.type.kind for arg in e.args} == {"date"}:
+        subject, *choices = e.args
+    elif any(arg.type.numeric for arg in e.args):
+        subject, *choices = (BoundExpr("double", types.DOUBLE, row_form=to_double(value)) for value in e.values)
+    else:
+        subject, *choices = map(to_compared_text, e.args)
     tests = (compare(context, "=", subject, choice) for choice in choices)
     branches = (part for number, test in enumerate(tests, 1) for part in (test, constant(number)))
-    return share(e.values[:1], tree.Case(e.type, (*branches, constant(0))))
+    return share([get_operand(subject)], tree.Case(e.type, (*branches, constant(0))))
 
 
 @binds_call("strcmp")
@@ -96,9 +97,11 @@ def _check_strcmp(binder: Binder, e: FunctionCall) -> None:
 
 @row_rule("strcmp")
 def _build_strcmp(context: BindContext, e: FunctionCall) -> Expr:
-    require({arg.type.kind for arg in e.args} in ({"string"}, {"binary"}))
-    greater, less = (compare(context, operator, *e.args) for operator in "><")
-    return share(e.values, call(e.type, make_opcode("arithmetic", "subtract", "signed"), greater, less))
+    texts = list(map(to_compared_text, e.args))
+    greater, less = (compare(context, operator, *texts) for operator in "><")
+    return share(
+        list(map(get_operand, texts)), call(e.type, make_opcode("arithmetic", "subtract", "signed"), greater, less)
+    )
 
 
 @binds_call("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")

@@ -34,6 +34,7 @@ from aurora_mysql.sql.context.statement_values import warning_token
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SAME_STRING
 from aurora_mysql.sql.functions.scalar.formatting import NUMERAL
 from aurora_mysql.sql.functions.scalar.network import PACKED_ADDRESS
+from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
 from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, comparison_collation
@@ -86,13 +87,36 @@ def _bind_case_change(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 @row_rule("upper", "lower")
 def _build_case_change(_: BindContext, e: FunctionCall) -> Expr:
     (value,) = e.values
+    if (value.type.collation or "").endswith("_turkish_ci"):
+        letters = str.maketrans("i", "İ") if e.operation == "upper" else str.maketrans("I", "\u0131")
+        text = conversions.compute(e.type, lambda given: given.translate(letters), value)
+        return call_udf(e.type, f"my_{e.operation}", text)
     return value if value.type.kind == "binary" else build_declared(e)
+
+
+@row_rule("conv")
+def _build_conv(_: BindContext, e: FunctionCall) -> Expr:
+    numeral, source, target = convert_arguments(e)
+    if e.args[0].type.kind == "bit" or e.args[0].is_hex_number:
+        # Bits have no digits to read, so the first base only has to be valid.
+        source = conversions.compute(source.type, lambda base: 10 if 2 <= abs(base) <= 36 else None, source)
+    return call_udf(e.type, "my_conv", numeral, source, target)
+
+
+# The server reads no file for a client.
+row_rule("load_file")(lambda _, e: conversions.compute(e.type, lambda _: None, *e.values))
 
 
 @row_rule("lpad", "rpad")
 def _build_padding(context: BindContext, e: FunctionCall) -> Expr:
-    # The Python body is not used, because only DuckDB's form checks the size of the result before building it.
-    return call(e.type, {"string": e.operation}, *convert_arguments(e))
+    body = conversions.udf(f"my_{e.operation}", warns=True)
+
+    def pad(run: tree.Run, text: str, length: int, padding: str) -> object:
+        if padding and length > MAX_UNGUARDED_PADDING:
+            raise tree.RestartInDuckDB  # only DuckDB's form checks the size of the result before building it
+        return body.call(run, text, length, padding)
+
+    return call(e.type, {"string": e.operation}, *convert_arguments(e), fallback=tree.PythonFunction(pad))
 
 
 @binds_call("replace")
@@ -126,8 +150,11 @@ def _bind_char(binder: Binder, node: exp.Chr, scope: Scope) -> BoundExpr:
 @row_rule("char")
 def _build_char(context: BindContext, e: FunctionCall) -> Expr:
     (charset,), join = e.keywords, find_udf("my_char")
-    require(str(charset).lower() not in WIDE_CHARSETS)
     function = PythonFunction(lambda _, *codes: join(*codes), is_pure=True)
+    if str(charset).lower() in WIDE_CHARSETS:  # each code is a character
+        units = (tree.PythonCall(types.BINARY, (to_int(value),), function=function) for value in e.values)
+        texts = (tree.Coalesce(e.type, (convert_charset(context, unit, charset), constant(""))) for unit in units)
+        return call(e.type, {"string": "concat"}, *texts)
     data = tree.PythonCall(types.BINARY, tuple(map(to_int, e.values)), function=function)
     return data if e.type.kind == "binary" else convert_charset(context, data, charset)
 

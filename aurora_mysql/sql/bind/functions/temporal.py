@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import datetime as dt
+from decimal import Decimal
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate, encode_zero_date
+from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
@@ -18,7 +19,6 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     compute,
     to_calendar_datetime,
     to_datetime,
-    to_datetime_or_zero,
     to_double,
     to_int,
     to_text,
@@ -30,12 +30,12 @@ from aurora_mysql.sql.bind.row_forms.dates import (
     check_calendar_date,
     check_date,
     convert,
-    decode_result,
     make_shift_opcode,
+    round_datetime,
     to_local,
     to_utc,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -81,7 +81,8 @@ def _extract(e: FunctionCall, field: str) -> Expr:
         )
     require(field in _DATE_FIELDS)
     if (name := _DATE_FIELDS[field]) in zero_dates.FIELDS:
-        return call(e.type, {"date": name}, check_date(value), fallback=zero_dates.FIELDS[name])
+        date = check_calendar_date(value) if name == "last_day" else check_date(value)
+        return call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name])
     return call(e.type, {"date": name}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
 
 
@@ -104,15 +105,19 @@ def _build_extract(context: BindContext, e: FunctionCall) -> Expr:
     if has_time and value.type.kind == "time":  # EXTRACT keeps its sign
         return call_udf(e.type, "my_extract_time", value, unit)
     if has_time and not value.type.temporal:
-        require(not e.args[0].is_date_string)
-        name, given = ("number", to_double(value)) if value.type.numeric else ("text", to_text(value))
-        return call_udf(e.type, f"my_extract_{name}", given, unit, warns=True)
+        if value.type.numeric:
+            return call_udf(e.type, "my_extract_number", to_double(value), unit, warns=True)
+        return call_udf(e.type, "my_extract_text", _to_temporal_text(e.args[0], has_date=False), unit, warns=True)
     if field == "week" or (has_time and "_" in field):
-        return call_udf(e.type, "my_extract", to_datetime(value), unit)
+        return tree.PythonCall(
+            e.type, (to_datetime(value),), function=zero_dates.encode_argument(udf("my_extract", unit))
+        )
     if field != "year_month":
         return _extract(e, field)
-    hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), _extract(e, "year"), constant(100))
-    return share(e.values, call(e.type, make_opcode("arithmetic", "add", "signed"), hundreds, _extract(e, "month")))
+    date = check_date(value)
+    year, month = (call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name]) for name in ("year", "month"))
+    hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), year, constant(100))
+    return share([date], call(e.type, make_opcode("arithmetic", "add", "signed"), hundreds, month))
 
 
 @row_rule("week", "yearweek")
@@ -159,8 +164,8 @@ def _bind_cast_function(binder: Binder, e: FunctionCall) -> None:
 def _build_cast_function(context: BindContext, e: FunctionCall) -> Expr:
     if len(e.args) > 1:
         return _add_time(e.type, e.values[0], _to_addend(e.args[1]), 1)
-    if e.type.kind != "date" and not e.values[0].type.temporal:
-        return (to_time if e.type.kind == "time" else to_datetime)(e.values[0])
+    if e.type.kind != "date" and not (value := e.values[0]).type.temporal:
+        return to_time(value) if e.type.kind == "time" else to_datetime(value, context.settings.date_rules)
     return convert(context, e.type, e.values[0])
 
 
@@ -177,9 +182,9 @@ def _bind_zero_date(binder: Binder, node: exp.Anonymous, _: Scope) -> BoundExpr:
 @row_rule("str_to_date")
 def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
     parse = udf("my_str_to_date", context.settings.date_rules.bits, warns=True)
-    parsed = tree.PythonCall(types.datetime(6), tuple(map(to_text, e.values)), function=decode_result(parse))
+    parsed = tree.PythonCall(types.datetime(6), tuple(map(to_text, e.values)), function=zero_dates.decode_result(parse))
     if e.type.kind == "time":
-        return compute(e.type, lambda time: time - dt.datetime.min, to_datetime(parsed))
+        return compute(e.type, lambda time: time - dt.datetime.min, cast(parsed.type, parsed, "datetime"))
     return cast(e.type, parsed, "date", fallback=zero_dates.TO_DATE) if e.type.kind == "date" else parsed
 
 
@@ -192,15 +197,26 @@ def _build_sec_to_time(_: BindContext, e: FunctionCall) -> Expr:
     return _to_clamped_time(e, to_double(e.values[0]))
 
 
+def _to_temporal_text(e: BoundExpr, *, has_date: bool) -> Expr:
+    """Return a value that may be a time or a datetime as a string. With `has_date`, a number is read as a date."""
+    value = get_operand(e)
+    if e.type.numeric:
+        return call_udf(
+            types.STRING, "my_number_digits" if has_date else "my_number_made", to_double(value), warns=True
+        )
+    return to_text(to_calendar_datetime(value) if e.is_date_string and not e.may_be_time else value)
+
+
 @row_rule("timediff")
 def _build_timediff(_: BindContext, e: FunctionCall) -> Expr:
-    kinds = {value.type.kind for value in e.values}
-    if "string" in kinds:
-        require(not any(arg.is_date_string or arg.type.numeric for arg in e.args))
-        has_date = int(not kinds.isdisjoint(("date", "datetime")))
-        return call_udf(e.type, "my_timediff", *map(to_text, e.values), has_date, warns=True)
-    require(kinds in ({"time"}, {"datetime"}, {"date"}))
-    operands = tuple(value if value.type.kind == "time" else to_datetime(value) for value in e.values)
+    kinds = {arg.type.kind for arg in e.args}
+    if len(kinds) > 1 and all(arg.type.temporal or (arg.is_date_string and not arg.may_be_time) for arg in e.args):
+        return share(e.values, constant(None))
+    if not all(arg.type.temporal for arg in e.args):
+        has_date = not kinds.isdisjoint(("date", "datetime"))
+        texts = (_to_temporal_text(arg, has_date=has_date) for arg in e.args)
+        return call_udf(e.type, "my_timediff", *texts, int(has_date), warns=True)
+    operands = tuple(value if value.type.kind == "time" else to_calendar_datetime(value) for value in e.values)
     subtract = python(lambda end, start: (end - start).total_seconds())
     return _to_clamped_time(e, tree.PythonCall(types.DOUBLE, operands, function=subtract))
 
@@ -224,9 +240,9 @@ def _build_addtime(_: BindContext, e: FunctionCall) -> Expr:
         return _add_time(e.type, value, addend, sign)
     if is_datetime_literal(e.args[0]):
         return to_text(_add_time(types.datetime(6 if derive_precision(*e.args) else 0), value, addend, sign))
-    require(value.type.textual)
+    start = to_text(value) if value.type.textual else _to_temporal_text(e.args[0], has_date=False)
     signed = compute(addend.type, lambda time: sign * time, addend)
-    return call_udf(e.type, "my_text_plus_time", to_text(value), signed, int(e.args[0].is_date_string), warns=True)
+    return call_udf(e.type, "my_text_plus_time", start, signed, int(e.args[0].is_date_string), warns=True)
 
 
 def _to_addend(e: BoundExpr) -> Expr:
@@ -240,7 +256,8 @@ def _to_addend(e: BoundExpr) -> Expr:
 
 def _add_time(t: SqlType, value: Expr, addend: Expr, sign: int) -> Expr:
     amount = tree.PythonCall(types.INT, (addend,), function=python(lambda more: more // dt.timedelta(microseconds=1)))
-    return call(t, make_shift_opcode("MICROSECOND", sign), to_datetime(value), amount)
+    fallback = zero_dates.make_shift_fallback("MICROSECOND", sign)
+    return call(t, make_shift_opcode("MICROSECOND", sign), to_calendar_datetime(value), amount, fallback=fallback)
 
 
 @binds_call("date_format", "from_unixtime")
@@ -251,20 +268,18 @@ def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
         binder.context.pin(e.args[1])
 
 
-def _format_date(date: dt.datetime | ZeroDate, pattern: str) -> str | None:
-    return temporal_format.date_format(encode_zero_date(date) if isinstance(date, ZeroDate) else date, pattern)
-
-
 def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Expr:
     pattern, locale = to_text(pattern), context.settings.lc_time_names
     if locale != DEFAULT_LOCALE:
-        return call_udf(t, "my_locale_date_format", to_datetime(value), pattern, locale)
-    return call(t, {"date": "format"}, to_datetime_or_zero(value), pattern, fallback=python(_format_date))
+        function = zero_dates.encode_argument(udf("my_locale_date_format", locale))
+        return tree.PythonCall(t, (to_datetime(value), pattern), function=function)
+    fallback = zero_dates.encode_argument(python(temporal_format.date_format))
+    return call(t, {"date": "format"}, to_datetime(value), pattern, fallback=fallback)
 
 
 row_rule("date_format")(lambda context, e: _format(context, e.type, *e.values))
 row_rule("dayname")(lambda context, e: _format(context, e.type, to_calendar_datetime(e.values[0]), constant("%W")))
-row_rule("monthname")(lambda context, e: _format(context, e.type, to_datetime(e.values[0]), constant("%M")))
+row_rule("monthname")(lambda context, e: _format(context, e.type, check_calendar_date(e.values[0]), constant("%M")))
 
 
 @binds_syntax("get_format")
@@ -287,15 +302,24 @@ def _build_clock(context: BindContext, e: FunctionCall) -> Expr:
 
 @row_rule("unix_timestamp")
 def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
-    value: Expr = tree.CurrentTime(types.datetime())
-    if e.args:
-        value = to_utc(check_date(e.values[0]), context.settings)
-    return call(
-        e.type,
-        make_opcode("date", "to_epoch", e.type.scale),
-        value,
-        fallback=None if e.type.scale else zero_dates.TO_ZERO,
-    )
+    t, opcode = e.type, make_opcode("date", "to_epoch", e.type.scale)
+    if not e.args:
+        return call(t, opcode, tree.CurrentTime(types.datetime()))
+    # An invalid date, or one outside the range of Unix times, gives 0.
+    (value,), zero = e.values, 0 if t.integral else Decimal(0).scaleb(-t.scale)
+    utc = to_utc(value if isinstance(value, tree.LocalTime) else to_calendar_datetime(value), context.settings)
+    seconds = call(t, opcode, utc, fallback=python(_count_unix_seconds, t))
+    invalid = tree.Case(t, (is_null(value), constant(None), tree.Constant(t, value=zero)))
+    return share([value], tree.Coalesce(t, (seconds, invalid)))
+
+
+def _count_unix_seconds(time: dt.datetime | ZeroDate, t: SqlType) -> Decimal | int | None:
+    if isinstance(time, ZeroDate):
+        return None
+    seconds = Decimal((time - dt.datetime(1970, 1, 1)) // dt.timedelta(microseconds=1)).scaleb(-6)
+    if not 0 <= seconds < UNIX_TIME_END:
+        return None
+    return int(seconds) if t.integral else round(seconds, t.scale)
 
 
 def _convert_epoch(seconds: float) -> dt.datetime | None:
@@ -309,7 +333,7 @@ def _convert_epoch(seconds: float) -> dt.datetime | None:
 def _build_from_unixtime(context: BindContext, e: FunctionCall) -> Expr:
     value, *pattern = e.values
     if value.type.integral:
-        utc = call(types.datetime(), {"date": "from_epoch"}, to_int(value))
+        utc = call(types.datetime(), {"date": "from_epoch"}, to_int(value), fallback=python(_convert_epoch))
     else:
         utc = compute(types.datetime(6), _convert_epoch, to_double(value))
     local = to_local(utc, context.settings)
@@ -332,4 +356,4 @@ def _bind_at_time_zone(binder: Binder, node: exp.AtTimeZone, scope: Scope) -> Bo
 
 @row_rule("at time zone")
 def _build_at_time_zone(context: BindContext, e: FunctionCall) -> Expr:
-    return cast(e.type, to_utc(e.values[0], context.settings), "fraction", 0, "truncate")
+    return round_datetime(e.type, to_utc(e.values[0], context.settings), "truncate")

@@ -50,6 +50,7 @@ from aurora_mysql.sql.type_rules.numbers import (
     derive_number_type,
     derive_quotient_type,
     derive_remainder_type,
+    quotient_digits,
     should_widen,
     widen_type,
 )
@@ -127,16 +128,27 @@ def _make_arithmetic(_: BindContext, e: BoundExpr) -> Expr:
     return call(e.type, opcode, *to_operands(e.values, e.type), fallback=_OVERFLOWS.get(e.type.kind))
 
 
-def _handle_zero_divisor(context: BindContext, t: SqlType) -> PythonFunction:
+def _handle_zero_divisor(context: BindContext, t: SqlType, body: Callable[..., object] | None = None) -> PythonFunction:
+    """Return the function that gives NULL for a zero divisor, and leaves other divisors to `body`."""
     warns, is_double = SqlMode.ERROR_FOR_DIVISION_BY_ZERO in context.settings.sql_mode, t.kind == "double"
 
-    def divide(run: Run, _: Any, divisor: Any) -> None:
+    def divide(run: Run, dividend: Any, divisor: Any) -> object:
+        if dividend is None or divisor is None:
+            return None
+        if divisor and body is not None:
+            return body(dividend, divisor)
         if divisor:
             raise mysql_error(1690, "DOUBLE", "expression") if is_double else tree.RestartInDuckDB
         if warns:
             division_by_zero(warning_token(run.ctx, None), 0)
+        return None
 
     return PythonFunction(divide)
+
+
+def _divide_wide(context: BindContext, e: BoundExpr, name: str, *options: int) -> Expr:
+    function = _handle_zero_divisor(context, e.type, wide_decimals.make_division(e.type, name, *options))
+    return tree.PythonCall(e.type, tuple(_to_wide_operands(e)), function=function)
 
 
 def make_quotient(t: SqlType, operands: Sequence[Expr], fallback: PythonFunction | None = None) -> Expr:
@@ -155,8 +167,11 @@ def _bind_division(binder: Binder, node: exp.Div, scope: Scope) -> BoundExpr:
 
 
 def _make_division(context: BindContext, e: BoundExpr) -> Expr:
-    if e.type.kind == "wide" and e.type.scale == types.MAX_SCALE:
-        return wide_decimals.call_wide(e.type, "my_wide_quotient", _to_wide_operands(e), constant(types.MAX_SCALE))
+    if e.type.kind == "wide":
+        assert isinstance(e, BoundArithmetic)
+        x, y = e.operand_types
+        digits = max(quotient_digits(x.scale, y.scale, context.settings.div_precision_increment), e.type.scale)
+        return _divide_wide(context, e, "my_wide_quotient", min(digits, types.MAX_SCALE))
     return make_quotient(e.type, e.values, _handle_zero_divisor(context, e.type))
 
 
@@ -167,10 +182,11 @@ def _bind_integer_division(binder: Binder, node: exp.IntDiv, scope: Scope) -> Bo
 
 
 def _make_integer_division(context: BindContext, e: BoundExpr) -> Expr:
+    divide = _handle_zero_divisor(context, e.type, partial(wide_decimals.divide_to_integer, e.type))
     if any(value.type.kind == "wide" for value in e.values):
-        return wide_decimals.divide_to_integer(e.type, *map(to_any_number, map(to_displayed, e.values)))
+        return tree.PythonCall(e.type, tuple(map(to_any_number, map(to_displayed, e.values))), function=divide)
     opcode = make_opcode("arithmetic", "integer_divide", get_signedness(e.type))
-    return call(e.type, opcode, *map(to_number, e.values), fallback=_handle_zero_divisor(context, e.type))
+    return call(e.type, opcode, *map(to_number, e.values), fallback=divide)
 
 
 @binds(exp.Mod)
@@ -184,7 +200,7 @@ def bind_remainder(binder: Binder, a: BoundExpr, c: BoundExpr) -> BoundExpr:
 
 def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
     if e.type.kind == "wide":
-        return wide_decimals.call_wide(e.type, "my_wide_remainder", _to_wide_operands(e))
+        return _divide_wide(context, e, "my_wide_remainder")
     operands = to_operands(e.values, e.type)
     return call(e.type, {"arithmetic": "modulo"}, *operands, fallback=_handle_zero_divisor(context, e.type))
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from itertools import cycle
 
 from sqlglot import exp
@@ -23,19 +22,26 @@ from aurora_mysql.sql.bind.row_forms.comparisons import (
     compare_with_list,
     to_searched,
 )
-from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, require, share
+from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double, to_number
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
 from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundIn, BoundIs
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.parse.samples import REPETITION
 from aurora_mysql.sql.type_rules import types
-from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, derive_collated_type
+from aurora_mysql.sql.type_rules.collations import (
+    NONE,
+    as_searched,
+    check_mix,
+    combine_collations,
+    comparison_collation,
+    derive_collated_type,
+)
 from aurora_mysql.sql.type_rules.comparisons import (
     has_list_collation,
     is_integer_list,
@@ -116,7 +122,7 @@ def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> BoundExpr:
     prepared: list[Typed] = prepare_between(context.settings, args, _collate, _to_number, as_searched)
     for operator, limit in zip((">=", "<="), prepared[1:], strict=True):
         check_comparison(context, operator, prepared[0], limit, is_listed=True)
-    return binder.add_row_form(BoundExpr("between", types.BOOL, args), partial(_make_between, prepared != args))
+    return binder.add_row_form(BoundExpr("between", types.BOOL, args), _make_between)
 
 
 def _to_number(e: Typed) -> Typed:
@@ -127,16 +133,23 @@ def _collate(e: Typed, name: str) -> Typed:
     return Operand(derive_collated_type(e, name), explicit=True)
 
 
-def _make_between(is_converted: bool, context: BindContext, e: BoundExpr) -> Expr:
+def _convert_to_number(e: BoundExpr) -> BoundExpr:
+    number = to_number(get_operand(e))
+    return BoundExpr("number", number.type, (e,), row_form=number)
+
+
+def _apply_collation(e: BoundExpr, name: str) -> BoundExpr:
+    return BoundExpr("collated", derive_collated_type(e, name), (e,), row_form=get_operand(e), explicit=True)
+
+
+def _make_between(context: BindContext, e: BoundExpr) -> Expr:
     kinds = {"text" if one.type.textual else "number" if one.type.numeric else "other" for one in e.args}
     is_json_number = e.args[0].type.kind == "json" and all(one.type.numeric for one in e.args[1:])
     if is_json_number or (e.args[0].type.kind == "string" and kinds == {"text", "number"}):
         value, low, high = map(to_double, e.values)
         tests = (tree.Comparison(types.BOOL, pair, operator="<=") for pair in ((low, value), (value, high)))
         return share([value], tree.And(types.BOOL, tuple(tests)))
-    is_by_text = all(one.type.kind in ("json", "string") and not one.explicit for one in e.args)
-    require(is_by_text or not is_converted)
-    args = list(map(to_searched, e.args)) if is_by_text else e.args
+    args = prepare_between(context.settings, e.args, _apply_collation, _convert_to_number, to_searched)
     limits = (compare(context, operator, args[0], args[at], is_listed=True) for at, operator in ((1, ">="), (2, "<=")))
     return share(e.values[:1], tree.And(types.BOOL, tuple(limits)))
 
@@ -185,10 +198,17 @@ def _bind_row_list(binder: Binder, subjects: list[BoundExpr], items: list[exp.Ex
 
 
 def _make_in(context: BindContext, e: BoundIn) -> Expr:
+    args, connection = e.args, context.settings.collation_connection
     if e.width == 1:
-        require(not any(value.explicit for value in e.args[1:]))
-        return compare_with_list(context, e.args[0], e.args[1:])
-    rows = pair_rows(e.args, e.width)
-    require(len(rows) == 1 or all(c.is_literal or c.type.kind != "string" for row in rows for _, c in row))
+        if has_list_collation(args):
+            name = comparison_collation(args, " IN ", connection)
+            args = [_apply_collation(arg, name) for arg in args]
+        return compare_with_list(context, args[0], args[1:])
+
+    def adopt_left_collation(a: BoundExpr, c: BoundExpr) -> BoundExpr:
+        has_conflict = a.type.kind == c.type.kind == "string" and combine_collations([a, c], connection)[1] == NONE
+        return _apply_collation(c, a.type.collation or connection) if has_conflict else c
+
+    rows = [[(a, adopt_left_collation(a, c)) for a, c in row] for row in pair_rows(args, e.width)]
     tests = [tuple(compare(context, "=", *pair, is_listed=len(rows) > 1) for pair in row) for row in rows]
     return share(e.values[: e.width], tree.Or(types.BOOL, tuple(tree.And(types.BOOL, test) for test in tests)))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from sqlglot import exp
 
@@ -11,14 +12,15 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare_rows
+from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS, check_comparison, compare_rows
 from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.stateful import StatefulStatement
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
-from aurora_mysql.sql.bound_tree.queries import BoundQuery
+from aurora_mysql.sql.bound_tree.queries import BoundQuery, OutputColumn
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr
 from aurora_mysql.sql.functions.aggregates import call_name
@@ -71,24 +73,55 @@ def compare_with_query(
     )
     for arg, column in zip(e.args, query.columns, strict=True):
         check_comparison(binder.context, operator, arg, Operand(column.type))
+    if binder.context.written_value and binder.state is not None and scope is binder.state.scope:
+        e.row_form = _supply_comparison(binder.state, e, left, node)
+        return e
     if operation == "with_row":
         # Earlier versions accepted several rows for an equality.
         e.allows_several = operator in ("=", "<=>") and not has_limit
-        return binder.add_row_form(e, None)
+        return binder.add_row_form(
+            e, partial(_compare_with_row, rows) if binder.context.plan_ctx.stores_values else None
+        )
     if operation == "all":
         return binder.add_row_form(e, lambda context, _: logic("not", _quantify(context, e, rows, _NEGATED[operator])))
     return binder.add_row_form(e, lambda context, _: _quantify(context, e, rows, operator))
 
 
+def _supply_comparison(
+    state: StatefulStatement, e: BoundSubquery, left: Sequence[exp.Expression], query: exp.Expression
+) -> Expr:
+    """Run the whole comparison as a statement, which can search an index instead of reading and locking all rows."""
+    select = exp.Select()
+    select.args["expressions"] = [query.find_ancestor(exp.In, *COMPARISONS)]  # the comparison keeps its parent
+    subjects = [(item, arg) for item, arg in zip(left, e.args, strict=True) if not arg.is_literal]
+    rows = state.supply(select, [OutputColumn("", types.BOOL)], [*subjects, *state.list_outer_reads(query)])
+    return tree.Scalar(types.BOOL, query=rows)
+
+
+def _compare_with_source(
+    context: BindContext, e: BoundSubquery, query: tree.Query, operator: str
+) -> tuple[DerivedSource, Expr]:
+    source = DerivedSource("", query, len(e.query.columns))
+    refs = (ColumnRef(column.type, source=source, position=at) for at, column in enumerate(e.query.columns))
+    sides = [BoundExpr("column", ref.type, row_form=ref) for ref in refs]
+    return source, compare_rows(context, operator, list(zip(e.args, sides, strict=True)))
+
+
+def _compare_with_row(query: tree.Query, context: BindContext, e: BoundSubquery) -> Expr:
+    """Return the comparison with the row of a query. A query without rows counts as a row of NULLs."""
+    empty = tree.And(types.BOOL, tuple(map(is_null, e.values))) if e.operator == "<=>" else constant(None)
+    if e.allows_several:
+        branches = tree.Exists(types.BOOL, query=query), _quantify(context, e, query, e.operator), empty
+        return tree.Case(types.BOOL, branches)
+    source, test = _compare_with_source(context, e, query, e.operator)
+    return tree.Coalesce(types.BOOL, (tree.Scalar(types.BOOL, query=Select(sources=source, items=(test,))), empty))
+
+
 def _quantify(context: BindContext, e: BoundSubquery, query: tree.Query, operator: str) -> Expr:
     """Return ``left operator ANY (query)`` as a search for a row for which the comparison is true, or else NULL."""
-    columns = e.query.columns
 
     def select_where(*, is_unknown: bool) -> tuple[Select, Expr]:
-        source = DerivedSource("", query, len(columns))
-        refs = (ColumnRef(column.type, source=source, position=at) for at, column in enumerate(columns))
-        sides = [BoundExpr("column", ref.type, row_form=ref) for ref in refs]
-        test = compare_rows(context, operator, list(zip(e.args, sides, strict=True)))
+        source, test = _compare_with_source(context, e, query, operator)
         return Select(sources=source, where=(is_null(test) if is_unknown else test,)), test
 
     matches, test = select_where(is_unknown=False)

@@ -8,7 +8,7 @@ from functools import partial
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, get_charset
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.row_forms import dates
+from aurora_mysql.sql.bind.row_forms import dates, zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
     call_udf,
     cast,
@@ -25,7 +25,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     udf,
     unwrap_json,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, failure, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundCast
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -48,7 +48,7 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
         case "decimal":
             return cast_to_decimal(t, unwrap_json(value), warns=True)
         case "double" | "float":
-            return cast(t, to_double(value), t.kind)
+            return cast(t, to_double(value), t.kind, fallback=failure(1690, "DOUBLE", "expression"))
         case "geometry":
             return call_udf(t, "my_geometry_cast", to_bytes(value), types.result_type(t).name)
         case "json" if value.type.kind in ("string", "binary") and not value.type.is_geometry:
@@ -72,8 +72,9 @@ def _cast_to_integer(e: BoundCast, value: Expr) -> Expr:
     if e.target == "year":
         if is_text:
             return call_udf(t, "my_text_year", to_text(value), warns=True)
-        year = call(types.INT, {"date": "year"}, dates.check_date(value)) if value.type.temporal else to_int(value)
-        return call_udf(t, "my_year", year, warns=True)
+        if value.type.temporal:
+            value = call(types.INT, {"date": "year"}, dates.check_date(value), fallback=zero_dates.FIELDS["year"])
+        return call_udf(t, "my_year", to_int(value), warns=True)
     if is_text:  # CAST warns about a TEXT value too
         return cast(
             t, to_text(value), "int" if t.kind == "int" else "unsigned", fallback=udf(f"my_{t.kind}", warns=True)

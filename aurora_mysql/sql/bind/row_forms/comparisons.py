@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.values.wide_decimal import from_bignum
+from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
+    compute,
     to_any_number,
     to_bytes,
     to_datetime,
@@ -22,7 +27,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_unrounded,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -46,6 +51,9 @@ from aurora_mysql.sql.type_rules.literals import (
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json_scalars import find_equal_integer
+from aurora_mysql.sql.udf.numeric import leading_number_text
+from aurora_mysql.sql.udf.temporal import number_to_datetime
+from aurora_mysql.sql.udf.wide_decimals import wide
 
 COMPARISONS: dict[type, str] = {
     exp.EQ: "=",
@@ -107,6 +115,13 @@ def to_searched(e: BoundExpr) -> BoundExpr:
     return BoundExpr("json_text", types.JSON_TEXT, (e,), row_form=to_text(get_row_form(e)))
 
 
+def to_compared_text(e: BoundExpr) -> BoundExpr:
+    """Replace any value with its text, for an operation that compares only strings."""
+    if e.type.textual:
+        return to_searched(e)
+    return BoundExpr("text", types.STRING, (e,), row_form=to_text(get_row_form(e)))
+
+
 def _compare_json(operator: str, *operands: Expr) -> Expr:
     if operator == "=" and any(
         isinstance(one, tree.ColumnRef) and one.type.kind in ("int", "uint") for one in operands
@@ -134,13 +149,20 @@ def _convert_literal(convert: Callable[[Any], Any], warning_for: Callable[[Any],
 def _to_temporal(context: BindContext, e: BoundExpr, other: BoundExpr, is_listed: bool) -> Expr:
     value, is_time = get_row_form(e), other.type.kind == "time"
     if e.type.numeric or other.type.numeric:
-        require(not (e if e.type.numeric else other).is_literal)  # a literal may be a date
+        number, date = (e, other) if e.type.numeric else (other, e)
+        is_digits = date.type.kind != "time" and str(number.constant).isdigit()
+        if is_digits and number_to_datetime(float(number.value), 0) is not None:
+            return to_datetime(value) if e is number else value
         return to_any_number(value)
     if e.type.temporal:
         return to_datetime(value) if e.type.kind == "time" and other.type.temporal and not is_time else value
-    require(e.type.kind == "string" or (e.type.kind == "json" and not is_time))
-    if not e.is_literal:
-        return to_time(value) if is_time else to_datetime(value)
+    if e.type.kind != "string" or not e.is_literal:
+        # An invalid string compares as midnight or as the zero date.
+        parsed = to_time(to_text(value)) if is_time else to_datetime(value)
+        if not isinstance(parsed, tree.Call) or (parse := parsed.fallback) is None:
+            return parsed
+        zero = dt.timedelta() if is_time else ZERO_DATETIME
+        return replace(parsed, fallback=PythonFunction(lambda run, text: parse.call(run, text) or zero))
     rules = _make_temporal_rules(context, e, other.type, is_listed)
     fallback = _convert_literal(rules.convert, rules.warning_for)
     return cast(
@@ -180,7 +202,10 @@ def _to_numeric(context: BindContext, operator: str, e: BoundExpr, other: BoundE
     if is_exact_key_search(operator, e, other):
         fallback = _convert_literal(literal_number, number_warning)
         return cast(types.decimal(38, 0), value, "number", fallback=fallback)
-    require(t.kind != "wide" or e.type.numeric)
+    if t.kind == "wide" and e.type.kind == "string" and e.is_literal:
+        return compute(t, lambda text: from_bignum(wide(leading_number_text(text))), value)
+    if e.type.kind == "wide" and t.textual and not other.is_literal:
+        return to_double(value)
     return to_number(value) if not e.type.numeric else value if t.integral else to_unrounded(value)
 
 

@@ -12,18 +12,19 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
+from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
 from aurora_mysql.sql.bind.row_forms import wide_decimals, zero_dates
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json_scalars import dump_bytes, round_json_number
 from aurora_mysql.sql.udf.registry import find_udf
-from aurora_mysql.sql.udf.temporal_text import read_datetime, read_time
 
 #: Rounding to a scale never overflows this precision.
 ANY_PRECISION = 99
@@ -128,7 +129,7 @@ def to_int(value: Expr) -> Expr:
     if is_numeric_text(value := unwrap_json(value, is_whole=True)):
         return cast(types.INT, to_text(value), "int", fallback=_parse_number("my_int", value.type))
     number = to_any_number(value)
-    return number if number.type.kind == "int" else cast(types.INT, number, "int")
+    return number if number.type.kind == "int" else cast(types.INT, number, "int", fallback=wide_decimals.TO_INT)
 
 
 def to_bits(value: Expr) -> Expr:
@@ -136,7 +137,9 @@ def to_bits(value: Expr) -> Expr:
     if is_numeric_text(value := unwrap_json(value, is_whole=True)) and value.type.kind == "string":
         return cast(types.UINT, value, "unsigned", fallback=udf("my_bits", warns=True))
     number = value if value.type.integral else to_any_number(value)
-    return number if number.type.kind in ("uint", "bit") else cast(types.UINT, number, "unsigned")
+    if number.type.kind in ("uint", "bit"):
+        return number
+    return cast(types.UINT, number, "unsigned", fallback=wide_decimals.TO_BITS)
 
 
 def to_condition(value: Expr) -> Expr:
@@ -145,7 +148,9 @@ def to_condition(value: Expr) -> Expr:
         return value
     if t.kind == "json":
         return compute(types.BOOL, lambda document: int(not _JSON_ZERO.fullmatch(document)), value)
-    return cast(types.BOOL, value if t.temporal or t.kind == "wide" else to_number(value), "bool")
+    if t.temporal:
+        return cast(types.BOOL, value, "bool", fallback=zero_dates.TO_BOOL)
+    return cast(types.BOOL, value if t.kind == "wide" else to_number(value), "bool")
 
 
 def to_text(value: Expr) -> Expr:
@@ -164,7 +169,7 @@ def to_text(value: Expr) -> Expr:
         digits = to_text(relabel(value, replace(t, declared=replace(t.declared, zerofill=False))))
         return compute(types.STRING, methodcaller("rjust", display_length(t.declared), "0"), digits)
     if t.kind == "wide":
-        return compute(types.STRING, "{:f}".format, wide_decimals.rescale(value, t))
+        return compute(types.STRING, partial(wide_decimals.format_number, t.scale), value)
     if t.kind in ("float", "double") and (scale := t.scale if t.declared is None else t.declared.scale):
         return compute(types.STRING, partial(_format_fixed, scale), value)
     if t.kind == "float":
@@ -192,67 +197,57 @@ def to_bytes(value: Expr) -> Expr:
     return value if t.kind == "binary" else cast(types.BINARY, to_text(value), "bytes")
 
 
-def _make_parser(read: Callable[[str, dt.tzinfo], tuple[Any, bool]], value: Expr) -> PythonFunction | None:
-    """Return the fallback for a valid date or time in another format. Functions differ in what an invalid one gives."""
-
-    def parse(run: tree.Run, text: str) -> Any:
-        parsed, is_complete = read(text, run.ctx.settings.tzinfo)
-        if parsed is None or not is_complete:
-            raise tree.RestartInDuckDB
-        return parsed
-
-    return PythonFunction(parse) if value.type.kind == "string" and not isinstance(value, tree.DateString) else None
-
-
-def _read_date_number(number: int) -> Any:
-    if (parsed := find_udf("my_int_datetime")(float(number), 0)) is None:
-        raise tree.RestartInDuckDB
-    return parsed
-
-
 def _add_to_today(run: tree.Run, now: dt.datetime, time: dt.timedelta | None) -> dt.datetime | None:
     today = now.replace(tzinfo=dt.UTC).astimezone(run.ctx.settings.tzinfo)
     return None if time is None else dt.datetime.combine(today, dt.time()) + time
 
 
-def to_datetime(value: Expr) -> Expr:
-    """Convert to a valid datetime. A zero date or an invalid value makes DuckDB run the statement."""
-    if value.type.integral:
-        return compute(types.datetime(), _read_date_number, value)
-    if value.type.kind == "time":
-        operands = tree.CurrentTime(types.datetime()), value
-        return tree.PythonCall(types.datetime(value.type.scale), operands, function=PythonFunction(_add_to_today))
-    require(not value.type.numeric)
-    value = value if value.type.temporal else to_text(unwrap_json(value))
+def _read_date_string(rules: DateRules, run: tree.Run, text: str) -> object:
+    today = _add_to_today(run, statement_time(run.ctx), dt.timedelta())
+    return udf("my_made_moment", today, rules.bits, warns=True).call(run, text)
+
+
+def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
+    """Convert to a datetime or a zero date. A string or a number that `rules` reject gives NULL and a warning."""
     t = types.datetime(value.type.scale if value.type.temporal else 6)
-    return cast(t, value, "datetime", fallback=_make_parser(read_datetime, value))
+    if value.type.kind == "time":
+        return tree.PythonCall(t, (tree.CurrentTime(types.datetime()), value), function=PythonFunction(_add_to_today))
+    if value.type.temporal:
+        return cast(t, value, "datetime", fallback=zero_dates.TO_DATETIME)
+    if isinstance(value, tree.DateString):
+        return call(
+            t,
+            {"convert": "datetime"},
+            value,
+            fallback=zero_dates.decode_result(PythonFunction(partial(_read_date_string, rules))),
+        )
+    parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
+    if value.type.numeric:
+        return tree.PythonCall(t, (to_double(value),), function=zero_dates.decode_result(parse))
+    return call(t, {"convert": "datetime"}, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
 
 
-def to_datetime_or_zero(value: Expr) -> Expr:
-    """Convert as `to_datetime` does, but keep a stored zero date."""
+def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
+    """Convert to a datetime of the calendar, or else to NULL. A stored zero date gives a warning only if `warns`."""
     if value.type.kind in ("date", "datetime"):
-        return cast(types.datetime(value.type.scale), value, "datetime", fallback=zero_dates.TO_DATETIME)
-    return to_datetime(value)
-
-
-def to_calendar_datetime(value: Expr) -> Expr:
-    """Convert as `to_datetime` does, but a zero date to NULL, and a column's invalid string too, with a warning."""
-    if value.type.kind in ("date", "datetime"):
-        return cast(types.datetime(value.type.scale), value, "datetime", fallback=zero_dates.TO_NULL)
-    if value.type.kind == "string" and isinstance(value, tree.ColumnRef):
-        return cast(types.datetime(6), value, "datetime", fallback=udf("my_datetime", warns=True))
-    return to_datetime(value)
+        fallback = zero_dates.TO_NULL_WITH_WARNING if warns else zero_dates.TO_NULL
+        return cast(types.datetime(value.type.scale), value, "datetime", fallback=fallback)
+    if value.type.kind == "time" or isinstance(value, tree.DateString):
+        return to_calendar_datetime(to_datetime(value))
+    if value.type.numeric:
+        return call_udf(types.datetime(6), "my_int_datetime", to_double(value), warns=True)
+    text = to_text(unwrap_json(value))
+    return call(types.datetime(6), {"convert": "datetime"}, text, fallback=udf("my_datetime", warns=True))
 
 
 def to_time(value: Expr) -> Expr:
+    t = types.time(6)
     if value.type.numeric:
-        return call_udf(types.time(6), "my_int_time", to_double(value), warns=True)
-    value = value if value.type.temporal else to_text(unwrap_json(value))
-    return (
-        value
-        if value.type.kind == "time"
-        else cast(types.time(6), value, "time", fallback=_make_parser(read_time, value))
-    )
+        return call_udf(t, "my_int_time", to_double(value), warns=True)
+    if value.type.temporal:
+        return value if value.type.kind == "time" else cast(t, value, "time", fallback=zero_dates.TO_TIME)
+    parse = udf("my_made_time" if isinstance(value, tree.DateString) else "my_time", warns=True)
+    return call(t, {"convert": "time"}, to_text(unwrap_json(value)), fallback=parse)
 
 
 def _add_tag(tag: JsonTag, text: Expr) -> Expr:
@@ -279,7 +274,9 @@ def to_json(value: Expr) -> Expr:
     if t.kind in ("decimal", "wide"):
         return _add_tag(JsonTag.DECIMAL, to_stored_text(relabel(value, t.without_declaration())))
     if t.temporal:
-        return _add_tag(JsonTag[t.kind.upper()], cast(types.STRING, value, "text", 6))
+        return _add_tag(
+            JsonTag[t.kind.upper()], cast(types.STRING, value, "text", 6, fallback=zero_dates.make_text_fallback(6))
+        )
     if t.numeric:
         return call(types.JSON, {"json": "normalize"}, to_double(value))
     return tree.Cast(types.JSON, (value,), opcode={"json": "quote"}, fallback=udf("my_json_quote"))
@@ -310,7 +307,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "binary":
             return to_bytes(value)
         case "datetime":
-            return to_datetime_or_zero(value)
+            return to_datetime(value)
         case "json":
             return to_json(value)
     raise NoRowFormError

@@ -1,13 +1,14 @@
-"""Computes with DECIMALs of more than 38 digits in Python. DuckDB handles a result that overflows."""
+"""Computes with DECIMALs of more than 38 digits in Python."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from decimal import Context, Decimal
+from decimal import ROUND_HALF_UP, Context, Decimal
 from functools import partial
 from typing import Any
 
-from aurora_mysql.catalog.values.wide_decimal import from_bignum, to_bignum
+from aurora_mysql.catalog.values.wide_decimal import SCALE, from_bignum, to_bignum
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.row_forms.nodes import python
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
@@ -20,7 +21,7 @@ _EXACT = Context(prec=200)
 
 def calculate(t: SqlType, operation: str, *operands: Expr) -> Expr:
     """Apply the method `operation` of `decimal.Context` to exact numbers."""
-    return tree.PythonCall(t, operands, function=python(partial(_calculate, operation, t.precision - t.scale, t.scale)))
+    return tree.PythonCall(t, operands, function=python(partial(_calculate, operation, t.scale)))
 
 
 def call_wide(t: SqlType, name: str, numbers: Sequence[Expr], *options: Expr) -> Expr:
@@ -29,32 +30,45 @@ def call_wide(t: SqlType, name: str, numbers: Sequence[Expr], *options: Expr) ->
     return tree.PythonCall(t, (*numbers, *options), function=function)
 
 
-def _call_wide(function: Callable[..., str | None], count: int, t: SqlType, *arguments: Any) -> Decimal:
+def _call_wide(function: Callable[..., str], count: int, t: SqlType, *arguments: Any) -> Decimal:
     result = function(*(to_bignum(Decimal(number)) for number in arguments[:count]), *arguments[count:])
-    if result is None:
-        raise tree.RestartInDuckDB  # a division by zero
-    return _calculate("plus", t.precision - t.scale, t.scale, from_bignum(result))
+    return _calculate("plus", t.scale, from_bignum(result))
 
 
-def divide_to_integer(t: SqlType, *operands: Expr) -> Expr:
-    allowed = range(2**64) if t.kind == "uint" else range(-(2**63), 2**63)
+def make_division(t: SqlType, name: str, *options: int) -> Callable[..., Decimal]:
+    """Return the function that applies a UDF to a dividend and a divisor other than zero."""
+    return lambda *numbers: _call_wide(find_udf(name), 2, t, *numbers, *options)
 
-    def divide(dividend: Decimal | float, divisor: Decimal | float) -> int:
-        text = find_udf("my_quotient")(str(dividend), str(divisor))
-        if text is None or int(text) not in allowed:
-            raise tree.RestartInDuckDB
-        return int(text)
 
-    return tree.PythonCall(t, operands, function=python(divide))
+def divide_to_integer(t: SqlType, dividend: Decimal | float, divisor: Decimal | float) -> int:
+    quotient = int(find_udf("my_quotient")(str(dividend), str(divisor)))
+    if quotient not in (range(2**64) if t.kind == "uint" else range(-(2**63), 2**63)):
+        raise mysql_error(1690, "BIGINT UNSIGNED" if t.kind == "uint" else "BIGINT", "expression")
+    return quotient
+
+
+def _clamp(number: Decimal | float, highest: int) -> int:
+    if not isinstance(number, Decimal):
+        return round(max(-(2**63), min(number, 2**63 - 1)))
+    return max(-(2**63), min(int(number.to_integral_value(ROUND_HALF_UP)), highest))
+
+
+#: These fallbacks convert a number that may be outside the range of 64 bits.
+TO_INT, TO_BITS = python(_clamp, 2**63 - 1), python(lambda number: _clamp(number, 2**64 - 1) % 2**64)
+
+
+def format_number(scale: int, number: Decimal) -> str:
+    rounded = Decimal(number).quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP, _EXACT)
+    return f"{rounded or rounded.copy_abs():f}"
 
 
 def rescale(value: Expr, t: SqlType) -> Expr:
     return calculate(t, "plus", value)
 
 
-def _calculate(operation: str, whole_digits: int, scale: int, *numbers: Decimal | int | float) -> Decimal:
-    """Return the result at `scale`. Only DuckDB's form can keep the further digits of a quotient."""
+def _calculate(operation: str, scale: int, *numbers: Decimal | int | float) -> Decimal:
+    """Return the result at `scale`, unless it has the further digits of a quotient."""
     exact: Decimal = getattr(_EXACT, operation)(*map(Decimal, numbers))
-    if exact.copy_abs() >= 10**whole_digits or (result := _EXACT.quantize(exact, Decimal(1).scaleb(-scale))) != exact:
-        raise tree.RestartInDuckDB
+    if (result := _EXACT.quantize(exact, Decimal(1).scaleb(-scale))) != exact:
+        return _EXACT.quantize(exact, Decimal(1).scaleb(-SCALE))  # the encoders round a value of this scale
     return result or result.copy_abs()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from functools import partial
 
@@ -10,6 +11,7 @@ from aurora_mysql.sql.functions.parameters import ANY, DOUBLE
 from aurora_mysql.sql.functions.registry import ALL, UNLIMITED, builtin, declare, first_length, special
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.registry import udf
 
 
@@ -46,3 +48,16 @@ def _extreme_string(choose: Callable[..., str], collation: str, *values: str) ->
 for _name, _choose in (("greatest", max), ("least", min)):
     udf(f"my_{_name}", None, "VARCHAR")(partial(_extreme_string, _choose))
     declare(_name, arity=(2, UNLIMITED), joins=ALL, max_length=_longest)
+
+
+def measure_datetime_type(t: SqlType) -> int:
+    """Return the length that an argument of GREATEST or LEAST has as a datetime."""
+    return _measure_datetime(6 if t.textual or t.kind in ("double", "float") else t.decimals)
+
+
+def measure_datetime_literal(text: str) -> int:
+    return _measure_datetime(len(text.partition(".")[2]) if re.fullmatch(r"[\d :TZ+-]+(\.\d*)?", text) else 6)
+
+
+def _measure_datetime(fraction_digits: int) -> int:
+    return 20 + min(fraction_digits, 6) if fraction_digits else 19

@@ -28,7 +28,6 @@ NUMERAL = Parameter("VARCHAR")
     args=(NUMERAL, INT, INT),
     returns=types.STRING,
     max_length=65,
-    body_applies=lambda args: not (args[0].type.kind == "bit" or args[0].is_hex_number),
 )
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
     """Convert between bases, in 64 bits. A negative `to_base` makes the result signed."""

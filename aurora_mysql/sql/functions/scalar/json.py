@@ -118,7 +118,7 @@ def _only_match(document: str, path: str) -> str | None:
 builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode={"json": "quote"})(json_quote)
 
 
-@builtin("json_valid", args=(STRING,), returns=types.BOOL, body_applies=lambda args: not args[0].type.numeric)
+@builtin("json_valid", args=(STRING,), returns=types.BOOL)
 def json_valid(document: str) -> bool:
     try:
         parse_json(document)

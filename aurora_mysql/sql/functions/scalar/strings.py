@@ -7,7 +7,6 @@ from functools import partial
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.collations.keys import is_language_collation
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
@@ -107,7 +106,6 @@ _case_function = partial(
     args=(STRING,),
     returns=SAME_STRING,
     max_length=first_length,
-    body_applies=lambda args: not is_language_collation(args[0].type.collation),
 )
 
 
@@ -203,7 +201,7 @@ def ascii_(value: str) -> int:
     return value[0].encode()[0] if value else 0
 
 
-@builtin("ord", args=(STRING,), returns=types.INT, body_applies=lambda args: args[0].type.byte_codec is None)
+@builtin("ord", args=(STRING,), returns=types.INT)
 def ord_(value: str) -> int:
     return int.from_bytes(value[:1].encode(), "big")
 

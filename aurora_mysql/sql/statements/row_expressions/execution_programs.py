@@ -5,9 +5,11 @@ They depend on the types of user variables, run subqueries, take named locks, or
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from decimal import Decimal
+from itertools import count
 from sys import getsizeof
 from typing import NamedTuple
 
@@ -36,7 +38,7 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.row_runner import compute_waiting, run_stateful
 from aurora_mysql.sql.statements.select.locking import IS_INSERT_VALUE
 from aurora_mysql.sql.statements.select.planner import plan_select
-from aurora_mysql.sql.statements.select.side_effects import Effects, assigned_names
+from aurora_mysql.sql.statements.select.side_effects import Effects, called_function
 from aurora_mysql.sql.statements.select.stateful_plan import begin_stateful
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import value_type
@@ -62,26 +64,34 @@ class ExecutionPrograms:
         self._node, self._table, self._services, self._is_shared = node, table, services, is_shared
         nodes, self._variables = list_nodes(node), _list_variables(node)
         self._literals = [part.meta["param"] for part in nodes if "param" in part.meta]
+        names = {part.name.lower() for part in nodes if isinstance(part, exp.Column)}
+        self._reads = [table.position[name] for name in names if name in table.position]
         self._programs: dict[Hashable, _Program] = {}
         self._needs_query = False
+        #: All programs continue the same sequences of RAND(seed).
+        self._rand_positions = defaultdict[int, Iterator[int]](count)
 
     async def evaluate(self, row: Row, run: Run) -> Value:
         """Return the value. Raises RestartInDuckDB, without an effect, if a query must compute it."""
-        program, positions, has_effects = self._choose(run)
+        program, positions, has_effects = self._choose(
+            run, has_zero_date=any(isinstance(row[at], ZeroDate) for at in self._reads if at < len(row))
+        )
         inputs, run, warning_count = tuple(row[at] for at in positions), run._replace(params=()), len(run.ctx.warnings)
-        if any(isinstance(value, ZeroDate) for value in inputs):
-            raise RestartInDuckDB  # the SQL of subqueries and single nodes may not expect one
-        if has_effects:
-            return (await run_stateful(program, run, inputs)).rows[0][0]
+        # A stored function must not modify the table that is being written.
+        run.ctx.busy_tables.append((self._table.database, self._table.name))
         try:
+            if has_effects:
+                return (await run_stateful(program, run, inputs)).rows[0][0]
             return await compute_waiting(program, inputs, run)
         except RestartInDuckDB:
             del run.ctx.warnings[warning_count:]
             raise
+        finally:
+            run.ctx.busy_tables.pop()
 
-    def _choose(self, run: Run) -> _Program:
+    def _choose(self, run: Run, *, has_zero_date: bool) -> _Program:
         variables = (_describe_variable(run.ctx.user_variables.get(name)) for name in self._variables)
-        key = (*variables, *(literal_key(run.params[at]) for at in self._literals))
+        key = (has_zero_date, *variables, *(literal_key(run.params[at]) for at in self._literals))
         if key not in self._programs and not self._needs_query:
             if len(self._programs) >= _MAX_VARIANTS:
                 self._programs.clear()
@@ -89,7 +99,8 @@ class ExecutionPrograms:
             warning_count = len(run.ctx.warnings)
             try:
                 with plan_ctx.planning():
-                    self._programs[key] = self._compile(substitute_literals(self._node, run.params), plan_ctx)
+                    node = substitute_literals(self._node, run.params)
+                    self._programs[key] = self._compile(node, plan_ctx, has_zero_date=has_zero_date)
             except (MySQLError, NeedsDuckDB):  # the query reports the error
                 self._needs_query = True
                 del run.ctx.warnings[warning_count:]
@@ -97,36 +108,39 @@ class ExecutionPrograms:
             raise RestartInDuckDB
         return self._programs[key]
 
-    def _compile(self, node: exp.Expression, plan_ctx: PlanContext) -> _Program:
+    def _compile(self, node: exp.Expression, plan_ctx: PlanContext, *, has_zero_date: bool) -> _Program:
         if not plan_ctx.uses_row_store:
             raise NeedsDuckDB
         for part in list_nodes(node):
             part.meta.pop("param", None)
         select = plan_ctx.track_temporary(exp.Select(expressions=[node]))
-        plan_ctx.assigned_variables |= assigned_names(select)
-        effects = Effects(plan_ctx, frozenset(plan_ctx.assigned_variables), has_calls=False)
+        effects = Effects.try_find(select, plan_ctx) or Effects(plan_ctx, frozenset(), has_calls=False)
         state = begin_stateful(select, select, effects, _plan_subquery)
         make_loader, loaders = state.make_loader, list[_CachingLoader]()
 
         def make_caching_loader(query: exp.Expression, reads: OuterReads) -> PythonFunction:
             loaders.append(_CachingLoader(function := make_loader(query, reads), _list_variables(query)))
+            loaders[-1].is_repeatable = not any(called_function(part, plan_ctx) for part in list_nodes(query))
             return replace(function, call=loaders[-1])
 
         queries, scope = StatementBinder(select, plan_ctx), Scope(database=plan_ctx.database)
         queries.binder.state, state.scope, state.make_loader = state, scope, make_caching_loader
         context, dependencies = queries.context, queries.planner.dependencies
         context.written_value = "shared" if self._is_shared else "single"
+        context.rand_positions = map(self._rand_positions.__getitem__, count())
         relation = bind_stored_table(context, self._table, self._table.name).relation
+        for column in relation.columns:
+            if has_zero_date and column.type.zero:  # the table may have stored none yet
+                column.type = replace(column.type, zero=2)
         scope.add(plan_ctx.track_temporary(relation))
         context.tables.clear()
         e = queries.binder.bind(node, scope)
         subqueries = [part for part in e.walk() if isinstance(part, BoundSubquery)]
-        # For IN, ANY and ALL, a query can search an index where a loader would read and lock all rows.
-        if context.stored_calls or any(one.operation not in ("subquery", "exists") for one in subqueries):
-            raise NeedsDuckDB
         nested = dependencies.find_all(one.query.row_form for one in subqueries)
+        may_differ = VOLATILE in nested or self._may_change(context.tables, plan_ctx)
         for loader in loaders:
-            loader.is_repeatable = VOLATILE not in nested and not self._may_change(context.tables, plan_ctx)
+            loader.is_repeatable &= not may_differ
+        context.tables.append(self._table)  # the calls of stored functions share this list
         value = bind_item(e, describe_item("", e, merged=True))
         inputs = dependencies.find(value)
         columns, has_effects = [one for one in inputs if one[0] is relation.source], STATE in inputs | nested

@@ -49,7 +49,7 @@ def test_respelled_sql_sends_no_call_to_duckdb(tmp_path, monkeypatch, respell, c
         session.ctx.user_variables["number"] = 1
         session.plan(f"SELECT {call}")
         assert nodes_for_duckdb == []
-        session.plan("SELECT CONV(x'41', 10, 2)")  # the control: this call has no form for the row executor
+        session.plan("SELECT CAST(1 AS BINARY(5000))")  # the control: this call has no form for the row executor
         assert len(nodes_for_duckdb) == 1
 
     with_session(tmp_path, work)

@@ -1,9 +1,11 @@
-"""Test which functions, casts and operators in a write still need a query for each row, for columns of each type."""
+"""Test that no function, cast or operator in a write needs a query for each row, for columns of each type."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import permutations
 from pathlib import Path
 
 import pytest
@@ -33,7 +35,17 @@ COLUMNS = {
     "ds": ("VARCHAR(30)", "'2024-1-2T03:04:05'"), "c_timestamp": ("TIMESTAMP NULL", "'2024-03-04 05:06:07'"),
 }  # fmt: skip
 TABLE = f"CREATE TABLE t ({', '.join(f'{name} {kind}' for name, (kind, _) in COLUMNS.items())})"
-INSERT = f"INSERT INTO t VALUES ({', '.join(value for _, value in COLUMNS.values())})"
+#: Each further row differs in these values: zeros, invalid values, and the greatest ones.
+_UNUSUAL = (
+    {**dict.fromkeys(("dy", "dt", "c_timestamp", "i", "d", "f", "w"), "0"), "ds": "'0000-00-00'", "s": "''"},
+    {"dy": "'2024-00-15'", "dt": "'2024-02-00 01:02:03.456'", "ds": "'2024-00-15'", "s": "'x'", "b": "x'ff'",
+     "j": "'[1]'", "i": "-1", "tm": "'-838:59:59'"},
+    {"dy": "'9999-12-31'", "dt": "'9999-12-31 23:59:59.999'", "ds": "'junk'", "f": "1e308", "w": "9" * 35,
+     "d": "99999999.99", "s": "'1e999'"},
+)  # fmt: skip
+INSERT = "INSERT INTO t VALUES " + ", ".join(
+    f"({', '.join(row.get(name, value) for name, (_, value) in COLUMNS.items())})" for row in ({}, *_UNUSUAL)
+)
 _ARGUMENTS = {
     **WORDS, "count": ["3"], "comparison": ["=", "<=>"], "charset": ["utf8mb4", "utf8mb3", "latin1", "binary"],
     "int": ["i"], "number": ["i", "d", "f", "w", "j", "s"], "text": ["s", "j", "b", "l"],
@@ -44,17 +56,8 @@ _ARGUMENTS = {
     "option": ["'+01:00'"], "format": ["'%Y-%m-%d'", "'%H'"], "schema": ["'{}'"], "xml": ["'<a/>'"], "xpath": ["'a'"],
     "wkt": ["'POINT(1 2)'"],
 }  # fmt: skip
-#: The expressions that no cached program computes. docs/query-insight.md lists those that need a query.
-_QUERIED = (
-    # They have effects, or read more than their arguments. Most are compiled for each execution of a write.
-    r"\(SELECT .*|@v := .*|(BENCHMARK|SLEEP|LOAD_FILE|RAND|\w+_LOCKS?|\w*WAIT\w*)\(.*",
-    # The values are invalid for the operation, and so give a warning.
-    r"j = (dy|dt|tm)|dt = [sbje]|.*INTERVAL d[ty] DAY\)?|CAST\(e AS TIME.*|b REGEXP .*|REGEXP_\w+\(b,.*",
-    # MySQL doesn't compare JSON values as such in these.
-    r"(FIELD|STRCMP)\(j,.*",
-    r"CONV\(bt,.*",
-    r"FIELD\((dt|tm),.*",
-)
+#: These are compiled for each execution of a write, which test_queries_per_row.py covers.
+_PER_EXECUTION = r"\(SELECT .*|@v := .*|(SLEEP|RAND|\w+_LOCKS?|\w*WAIT\w*)\(.*|b REGEXP .*|REGEXP_\w+\(b,.*"
 _PLACE = re.compile(r"\{(\w+)\}")
 
 
@@ -63,12 +66,17 @@ def list_expressions(template: str) -> Iterator[str]:
     first = {kind: _ARGUMENTS[kind][0] for kind in _PLACE.findall(template)}
     yield template.format_map(first)
     yield from (template.format_map(first | {kind: other}) for kind in first for other in _ARGUMENTS[kind][1:])
+    places = _PLACE.findall(template)
+    for kind in ("any", "moment"):
+        if places.count(kind) > 1 and len(places) <= 3:  # mix the types too
+            for one, other in permutations(("i", "w", "s", "b", "j", "dt", "tm"), 2):
+                yield template.replace(f"{{{kind}}}", one, 1).format_map(first | {kind: other})
 
 
 async def find_queried(q: QuerySession) -> list[str]:
     """Return the valid expressions that DuckDB computes for a row of the table `TABLE`."""
     table, found = q.engine.catalog.table(q.ctx.database, "t"), []
-    (row,) = await q.select("SELECT * FROM t")
+    rows = await q.select("SELECT * FROM t")
     for template in list_scalar_templates():
         for sql in list_expressions(template):
             try:
@@ -80,7 +88,9 @@ async def find_queried(q: QuerySession) -> list[str]:
                 ) is None:
                     bind_statement(select, q.context(sql))
                     raise RestartInDuckDB
-                await compiled.evaluate(row, (), q.ctx, None)  # without a transaction, a query can't run
+                for row in rows:
+                    with suppress(MySQLError):
+                        await compiled.evaluate(row, (), q.ctx, None)  # without a transaction, a query can't run
             except RestartInDuckDB:
                 found.append(sql)
             except MySQLError:
@@ -88,16 +98,16 @@ async def find_queried(q: QuerySession) -> list[str]:
     return found
 
 
-def test_only_the_listed_expressions_need_a_query(tmp_path: Path) -> None:
+def test_no_expression_needs_a_query(tmp_path: Path) -> None:
     async def work(schema: SchemaSession) -> list[str]:
         schema.services.variables = SystemVariables(schema.services.cluster, schema.engine, {})
         await schema.run(TABLE)
-        assert [result async for result in Executor(schema.services).execute(schema.ctx, INSERT)]
+        for sql in ("SET sql_mode = ''", INSERT):
+            assert [result async for result in Executor(schema.services).execute(schema.ctx, sql)]
         return await find_queried(QuerySession(schema))
 
     found = with_session(tmp_path, work)
-    assert [sql for sql in found if not re.fullmatch("|".join(_QUERIED), sql)] == []
-    assert [pattern for pattern in _QUERIED if not any(re.fullmatch(pattern, sql) for sql in found)] == []
+    assert [sql for sql in found if not re.fullmatch(_PER_EXECUTION, sql)] == []
 
 
 def test_json_in_writes_and_joins_has_no_slow_step(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

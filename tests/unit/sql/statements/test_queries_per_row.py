@@ -17,7 +17,8 @@ _OF_DATES = (
     "YEAR(#)", "QUARTER(#)", "DAY(#)", "HOUR(#)", "MINUTE(#)", "SECOND(#)", "LAST_DAY(#)", "DATE(#)", "# + 0",
     "# + INTERVAL 1 DAY", "DATE_FORMAT(#, '%Y/%d %H')", "DAYNAME(#)", "DATEDIFF(#, '2024-01-01')", "WEEKOFYEAR(#)",
     "UNIX_TIMESTAMP(#)", "TIMESTAMPDIFF(DAY, #, '2025-01-01')", "CAST(# AS DATETIME(2))", "TO_SECONDS(#)", "WEEKDAY(#)",
-    "EXTRACT(YEAR_MONTH FROM #)", "WEEK(#)",
+    "EXTRACT(YEAR_MONTH FROM #)", "WEEK(#)", "MONTHNAME(#)", "JSON_ARRAY(#)", "TIME(#)", "NOT #", "# < s", "# > 0",
+    "ADDTIME(#, '1:00')", "# + INTERVAL 9000 YEAR", "EXTRACT(DAY_HOUR FROM #)", "# = 20240304",
 )  # fmt: skip
 EXPRESSIONS = (
     "(SELECT v FROM o WHERE k = i)", "i + (SELECT AVG(v) FROM o)", "EXISTS (SELECT * FROM o WHERE k = t.i + @a)",
@@ -27,6 +28,12 @@ EXPRESSIONS = (
     "j BETWEEN 1 AND 9", "j BETWEEN '1' AND '5'", "GREATEST(j, 5), LEAST(j, '5')", "GREATEST(j, CAST(i AS JSON))",
     "CASE j WHEN 7 THEN 1 WHEN '10' THEN 2 END", "w DIV 0.7, i DIV w", "s + INTERVAL 1 DAY, DATEDIFF(s, d), WEEK(s)",
     "DATE(s), CAST(s AS DATETIME), COALESCE(d, z)", "STR_TO_DATE(REPLACE(s, '31', '11'), '%Y-%m-%d')",
+    "i IN (SELECT k FROM o), i > ALL (SELECT k FROM o WHERE k < 3), w < ANY (SELECT k FROM o WHERE k <= i)",
+    "(i, 20) IN (SELECT * FROM o), (i, 20) = (SELECT * FROM o WHERE k = i), (SELECT * FROM o WHERE k = 2) < (i, 0)",
+    "@a, d, (SELECT MAX(k) FROM o WHERE k > MONTH(d))", "CAST(i AS DECIMAL(50,2)) / 3 * 3, w / 0, w % 0, LN(w)",
+    "FIELD(i, '2', 3), FIELD(z, d, z), STRCMP(j, i), CONV(b'11', i, 2), BENCHMARK(1, i), HEX(LOAD_FILE(s)), YEAR(s)",
+    "GREATEST(z, '2024-01-02'), LEAST(d, s), LEAST(i, s), TIMEDIFF(i, '1:00'), w = '1.5', d BETWEEN i AND 3e7",
+    "s IN ('a' COLLATE utf8mb4_bin, s), (i, s) IN ((1, s), (2, 'a')), TIME(ADDTIME(i, 1) + INTERVAL 1 HOUR)",
     *(", ".join(_OF_DATES).replace("#", column) for column in "zd"),
 )  # fmt: skip
 
@@ -75,6 +82,19 @@ def test_rows_see_the_effects_of_earlier_rows(connection: pymysql.Connection) ->
     assert len(set(upsert(connection, "(SELECT UUID() FROM o LIMIT 1)"))) == 4
     with pytest.raises(pymysql.MySQLError, match="1242"):
         upsert(connection, "(SELECT v FROM o)")
+
+
+def test_stored_functions_combine_with_variables_and_subqueries(connection: pymysql.Connection) -> None:
+    query(connection, "CREATE FUNCTION add_up(x INT) RETURNS INT BEGIN SET @sum = @sum + x; RETURN x; END")
+    query(connection, "CREATE FUNCTION clear() RETURNS INT BEGIN DELETE FROM t; RETURN 1; END")
+    query(connection, "SET @sum = 0")
+    assert upsert(connection, "add_up(i IN (SELECT k FROM o)) + @sum") == ["2", "3", "4", "3"]
+    with pytest.raises(pymysql.MySQLError, match="1442"):
+        upsert(connection, "@sum + clear()")
+
+
+def test_a_seeded_sequence_continues_when_a_variable_changes_its_type(connection: pymysql.Connection) -> None:
+    assert upsert(connection, "LEFT(CONCAT(RAND(3), @new, @new := i), 4)")[1:] == ["0.37", "0.14", "0.62"]
 
 
 def test_each_row_of_values_has_its_own_seed_and_literals(connection: pymysql.Connection) -> None:

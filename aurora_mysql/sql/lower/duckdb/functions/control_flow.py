@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-
+from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_literal, measure_datetime_type
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string
@@ -70,13 +69,5 @@ def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
 def _write_datetime_length(builder: Builder, arg: TypedSql) -> str:
     """Return the SQL of the length of `arg` as a datetime. Each execution measures its own string literals."""
     if arg.type.kind == "string" and arg.is_literal:
-        return convert_literal(builder, arg, _measure_literal, "BIGINT")
-    return str(_measure_datetime(6 if arg.type.textual or arg.type.kind in ("double", "float") else arg.type.decimals))
-
-
-def _measure_literal(text: str) -> int:
-    return _measure_datetime(len(text.partition(".")[2]) if re.fullmatch(r"[\d :TZ+-]+(\.\d*)?", text) else 6)
-
-
-def _measure_datetime(fraction_digits: int) -> int:
-    return 20 + min(fraction_digits, 6) if fraction_digits else 19
+        return convert_literal(builder, arg, measure_datetime_literal, "BIGINT")
+    return str(measure_datetime_type(arg.type))

@@ -6,7 +6,6 @@ import random
 from typing import Any
 
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
-from aurora_mysql.sql.lower.duckdb.arithmetic import divide
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_double,
@@ -54,8 +53,19 @@ lowers_call("ln", "log2", "log10")(lambda call: _logarithm(call.args[0], call.na
 
 @lowers_call("log")
 def _lower_log(call: SqlCall) -> str | TypedSql:
-    *base, natural = map(_logarithm, call.args)
-    return divide(call.builder, natural, base[0], call.node.type) if base else natural
+    if len(call.args) == 1:
+        return _logarithm(call.args[0])
+
+    def write(base: str, x: str) -> str:
+        # MySQL gives one warning at most. DuckDB may evaluate the UDF for valid constants too.
+        is_valid = f"{base} > 0 AND {base} <> 1 AND {x} > 0"
+        invalid = f"CASE WHEN {base} <= 0 OR ({base} > 0 AND {x} IS NOT NULL AND NOT ({is_valid})) THEN 0 END"
+        return f"CASE WHEN {is_valid} THEN ln({x}) / ln({base}) ELSE my_no_log({WARN}, {invalid}) END"
+
+    values = list(map(as_double, call.args))
+    if all(map(duckdb_forms.may_repeat, values)):
+        return write(*values)
+    return evaluate_once(f"[{', '.join(values)}]", lambda pair: write(f"({pair})[1]", f"({pair})[2]"))
 
 
 @lowers_call("abs")
