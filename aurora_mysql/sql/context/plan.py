@@ -83,6 +83,8 @@ class PlanContext:
     stores_values: bool = False
     assigned_variables: set[str] = field(default_factory=set)
     bound_queries: list[tuple[Any, Any]] | None = field(default=None, kw_only=True)
+    #: The query defines or describes a view. ONLY_FULL_GROUP_BY applies only when the view is read.
+    defines_view: bool = field(default=False, kw_only=True)
     #: A query of `bound_queries` reads a whole table or index.
     scans_table: bool = field(default=False, kw_only=True)
     #: The user variables whose types are a part of the plan's cache key.

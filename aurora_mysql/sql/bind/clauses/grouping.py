@@ -41,7 +41,7 @@ _Side = RelationColumn | SqlType
 
 def only_full_group_by(plan_ctx: PlanContext) -> bool:
     """Return True if the session's sql_mode has ONLY_FULL_GROUP_BY, as it does by default."""
-    return SqlMode.ONLY_FULL_GROUP_BY in plan_ctx.settings.sql_mode
+    return SqlMode.ONLY_FULL_GROUP_BY in plan_ctx.settings.sql_mode and not plan_ctx.defines_view
 
 
 def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:

@@ -259,7 +259,7 @@ VARIABLES: dict[str, Variable] = {
         APPLIED, "time_zone,autocommit,character_set_client,character_set_results,character_set_connection"
     ),
     "session_track_transaction_info": Variable(APPLIED, "OFF", choices=("OFF", "STATE", "CHARACTERISTICS")),
-    "show_create_table_verbosity": Variable(IGNORED, False),
+    "show_create_table_verbosity": Variable(APPLIED, False),
     "sort_buffer_size": _number(HARMLESS, 262144, 32768),
     "sql_auto_is_null": Variable(APPLIED, False),
     "sql_big_selects": Variable(HARMLESS, True),

@@ -58,6 +58,8 @@ class AlterSpec:
     #: The statement has LOCK=SHARED or LOCK=EXCLUSIVE.
     blocks_writes: bool = False
     has_order: bool = False
+    #: The values of the ALGORITHM and LOCK clauses.
+    modifiers: dict[str, str] = field(default_factory=dict)
 
     @property
     def columns(self) -> list[ColumnSpec]:
@@ -74,7 +76,7 @@ def parse_alter_table(cur: TokenCursor) -> AlterSpec:
     spec = AlterSpec(*cur.expect_name())
     while not cur.at_end and not cur.peek_op(";"):
         _parse_action(cur, spec)
-        if not cur.accept_op(",") and not cur.at_end and not cur.peek_op(";"):
+        if not (cur.accept_op(",") or cur.at_end or cur.peek_op(";") or cur.peek_any("PARTITION", "REMOVE")):
             raise cur.syntax_error()
     cur.expect_end()
     return spec
@@ -123,20 +125,22 @@ def _parse_action(cur: TokenCursor, spec: AlterSpec) -> None:
 
 
 def _parse_add(cur: TokenCursor, spec: AlterSpec) -> None:
-    match parse_key_or_constraint(cur):
+    is_column = cur.accept_word("COLUMN")
+    if cur.peek_op("("):
+        parse_enclosed_list(cur, lambda: _parse_added(cur, spec, is_column=False, allow_position=False))
+    else:
+        _parse_added(cur, spec, is_column=is_column, allow_position=True)
+
+
+def _parse_added(cur: TokenCursor, spec: AlterSpec, *, is_column: bool, allow_position: bool) -> AlterAction:
+    match None if is_column else parse_key_or_constraint(cur):
         case KeySpec() as key:
-            spec.add("add key", key=key)
+            return spec.add("add key", key=key)
         case ForeignKeySpec() as foreign_key:
-            spec.add("add foreign key", foreign_key=foreign_key)
+            return spec.add("add foreign key", foreign_key=foreign_key)
         case CheckSpec() as check:
-            spec.add("add check", check=check)
-        case None:
-            cur.accept_word("COLUMN")
-            if cur.peek_op("("):
-                columns = parse_enclosed_list(cur, lambda: parse_column(cur, cur.expect_ident(), allow_position=False))
-            else:
-                columns = [parse_column(cur, cur.expect_ident())]
-            spec.actions += [AlterAction("add column", column=column) for column in columns]
+            return spec.add("add check", check=check)
+    return spec.add("add column", column=parse_column(cur, cur.expect_ident(), allow_position=allow_position))
 
 
 def _parse_drop(cur: TokenCursor, spec: AlterSpec) -> None:
@@ -196,6 +200,7 @@ def parse_algorithm_or_lock(cur: TokenCursor, spec: AlterSpec) -> None:
     name = cur.expect_ident()
     if name.upper() not in _ALGORITHM_AND_LOCK_VALUES[word]:
         raise mysql_error(1801, name) if word == "LOCK" else mysql_error(1800, name)
+    spec.modifiers[word] = name.upper()
     spec.blocks_writes |= name.upper() in ("SHARED", "EXCLUSIVE")
     if name.upper() in ("INSTANT", "INPLACE", "NOCOPY", "NONE"):
         spec.online_clauses.append(f"{word}={name.upper()}")

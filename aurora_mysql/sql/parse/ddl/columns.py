@@ -98,12 +98,12 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
         return ColumnSpec(name, ColumnType(base, values=tuple(values)), charset)
     length, scale = None, None
     if cur.accept_op("("):
-        length = cur.expect_integer()
+        length = cur.expect_integer_part()
         if base in ("decimal", "float", "double") and cur.accept_op(","):
             scale = cur.expect_integer()
         cur.expect_op(")")
     unsigned = zerofill = False
-    if base in _INTEGERS or base in ("decimal", "float", "double"):
+    if base in _INTEGERS or base in ("decimal", "float", "double", "year"):
         while modifier := cur.accept_any("UNSIGNED", "SIGNED", "ZEROFILL"):
             zerofill = zerofill or modifier == "ZEROFILL"
             unsigned = unsigned or modifier != "SIGNED"
@@ -112,12 +112,13 @@ def _parse_type_spec(cur: TokenCursor, name: str) -> ColumnSpec:
 
 
 def _parse_member(cur: TokenCursor) -> str:
-    """Parse a string, or a hexadecimal literal of UTF-8 text."""
+    """Parse a string, or a hexadecimal or bit literal of UTF-8 text."""
     token = cur.peek()
-    if token is None or token.kind != "hex":
+    if token is None or token.kind not in ("hex", "bit"):
         return cur.expect_string()
+    value = token.value if token.kind == "hex" else token.value.to_bytes((len(token.text[2:].rstrip("'")) + 7) // 8)
     try:
-        member: str = token.value.decode()
+        member: str = value.decode()
     except UnicodeDecodeError:
         raise cur.syntax_error() from None
     cur.next()
@@ -162,6 +163,8 @@ def _build_type(
         if length is not None and length > 6:
             raise mysql_error(1426, length, name, 6)
         return ColumnType(base, scale=length or None)
+    if base in ("char", "binary", "varchar", "varbinary") and (length or 0) > 4294967295:
+        raise mysql_error(1439, name, 4294967295)
     if base in ("char", "binary"):
         size = 1 if length is None else length
         if size > 255:
@@ -191,6 +194,8 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
             spec.collation, spec.binary_collation = parse_charset_name(cur), False
         elif spec.type.name in CHARACTER_TYPES and cur.accept_word("BINARY"):
             spec.collation, spec.binary_collation = f"{spec.charset or 'utf8mb4'}_bin", True
+        elif spec.type.name in CHARACTER_TYPES and cur.accept_word("BYTE"):
+            spec.charset = "binary"
         elif cur.accept_word("ASCII"):
             spec.charset = "latin1"
         elif cur.accept_word("UNICODE"):

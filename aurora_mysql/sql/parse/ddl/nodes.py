@@ -45,6 +45,8 @@ class ColumnSpec:
     binary_collation: bool = False
     #: The n of TEXT(n). The type that holds so many characters depends on the character set.
     text_chars: int | None = None
+    #: An ENUM or SET may repeat a member, as it can without strict mode.
+    may_repeat_members: bool = False
     invisible: bool = False
     checks: list[CheckSpec] = field(default_factory=list)
     first: bool = False

@@ -68,7 +68,9 @@ def _parse_definition(cur: TokenCursor, spec: TableSpec) -> None:
         case CheckSpec() as check:
             spec.checks.append(check)
         case None:
-            spec.columns.append(parse_column(cur, cur.expect_ident(), allow_position=False))
+            column = parse_column(cur, cur.expect_ident(), allow_position=False)
+            spec.checks += column.checks  # all checks are numbered in the order of the text
+            spec.columns.append(replace(column, checks=[]))
             if len(spec.columns) > _MAX_COLUMNS:
                 raise mysql_error(1117)
 

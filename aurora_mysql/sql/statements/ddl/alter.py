@@ -15,8 +15,13 @@ from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable, alter_definition
-from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
+from aurora_mysql.sql.statements.ddl.definition_warnings import (
+    warn_about_algorithm,
+    warn_about_definition,
+    warn_about_rename,
+)
 from aurora_mysql.sql.statements.ddl.functional_indexes import expand_functional_keys
+from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_alteration
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.ddl.partitions.alter import alter_partitions
 from aurora_mysql.sql.statements.ddl.partitions.copy import try_copy_partitions
@@ -52,7 +57,7 @@ async def alter_table(run: DdlRun, spec: AlterSpec) -> Result:
     if temporary is not None:
         return await alter_temporary(run, temporary, spec)
     schema = run.resolve_schema(spec.database)
-    targets = [(a.target[0] or schema, a.target[1]) for a in spec.actions if a.kind == "rename table"]
+    targets = [a.target for a in spec.actions if a.kind == "rename table"]
     async with reserve_names(run.engine, run.ctx, [schema], targets) if targets else nullcontext():
         return await _alter_stored(run, spec)
 
@@ -74,6 +79,7 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
         if spec.actions or spec.options or spec.force_rebuild:
             substitute_engine(run, spec.options)
             apply_implicit_timestamps(run, spec.columns, table)
+            relax_alteration(run, spec, table)
             row_count = await _alter(run, turn, table, expand_functional_keys(run, table, spec))
     return Ok(affected_rows=row_count, info=f"Records: {row_count}  Duplicates: 0  Warnings: {len(run.ctx.warnings)}")
 
@@ -194,14 +200,27 @@ class _Alteration:
             await process_rows(self._run, self._turn, work, row_count)
             reported = await batches.count_rows(self._run, self._table) if self._reports_rows else 0
             await self._commit(work)
+            warn_about_algorithm(self._run, self._spec, would_copy=self._reports_rows)
+            if (target := self._altered.target) is not None:
+                warn_about_rename(self._run, target)
             return reported
         finally:
             await work.close()
 
+    def _list_parents_to_lock(self) -> list[Table]:
+        """Return the parents, except under LOCK TABLES those that nobody can change or that gain no foreign key."""
+        parents = []
+        for fk in self._altered.table.foreign_keys:
+            name = (fk.ref_database, fk.ref_table)
+            parent, mode = self._run.catalog.table(*name), self._run.ctx.table_locks.get(name)
+            is_exempt = mode == "READ" or (mode == "RELATED" and fk.name not in self._altered.new_foreign_keys)
+            if parent is not None and parent is not self._table and not is_exempt:
+                parents.append(parent)
+        return parents
+
     async def _commit(self, work: Validation) -> None:
         run, table, altered, engine = self._run, self._table, self._altered, self._run.engine
-        parents = (run.catalog.table(fk.ref_database, fk.ref_table) for fk in altered.table.foreign_keys)
-        locked = [table, *(parent for parent in parents if parent is not None and parent is not table)]
+        locked = [table, *self._list_parents_to_lock()]
         async with engine.with_table_exclusive(run.ctx, locked):
             # Other tables may have changed meanwhile, and with them what the definition may refer to.
             if run.catalog is not self._catalog and await self._define(run.catalog) != altered:

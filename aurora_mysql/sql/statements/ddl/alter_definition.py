@@ -187,7 +187,7 @@ def _apply_options(altered: AlteredTable, spec: AlterSpec) -> None:
     table = altered.table
     charset = resolve(options.get("CHARSET"), options.get("COLLATE"), (table.charset, table.collation))
     for action in spec.actions:
-        if action.kind == "convert":
+        if action.kind == "convert" and "COLLATE" not in options:
             charset = resolve(action.charset, action.collation, _DEFAULT_CHARSET)
     altered.table = replace(
         table,
@@ -411,12 +411,14 @@ def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
     names = {}
     for action in actions:
         index = _find_index(altered, action.name)
-        if index is None or index.name == "PRIMARY":
+        if index is None:
             raise mysql_error(1176, action.name, altered.table.name)
-        if action.new_name.upper() == "PRIMARY":
-            raise mysql_error(1280, action.new_name)
+        if "PRIMARY" in (index.name, action.new_name.upper()):
+            raise mysql_error(1280, action.name if index.name == "PRIMARY" else action.new_name)
         names[index.name] = action.new_name
-    indexes = tuple(replace(index, name=names.get(index.name, index.name)) for index in altered.table.indexes)
+    indexes = tuple(
+        replace(i, name=names[i.name], generated=False) if i.name in names else i for i in altered.table.indexes
+    )
     for name in names.values():
         if sum(index.name.lower() == name.lower() for index in indexes) > 1:
             raise mysql_error(1061, name)
@@ -503,11 +505,11 @@ def _convert_charset(altered: AlteredTable, action: AlterAction) -> None:
             column = replace(column, type=replace(column.type, name=name, charset=charset, collation=collation))
             check_members(column.name, column.type)
         columns.append(column)
-    altered.table = replace(altered.table, columns=tuple(columns), charset=charset, collation=collation)
+    altered.table = replace(altered.table, columns=tuple(columns))
 
 
 def _rename_table(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:
-    altered.target = (action.target[0] or altered.table.database, check_identifier(action.target[1]))
+    altered.target = (action.target[0], check_identifier(action.target[1]))
 
 
 _Clause = Callable[[AlteredTable, AlterAction, Catalog], None]

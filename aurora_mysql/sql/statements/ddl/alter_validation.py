@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Column, ForeignKey, Table
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.statements.ddl.foreign_keys import are_compatible, find_covering_index
+from aurora_mysql.sql.statements.ddl.foreign_keys import are_compatible, find_covering_index, find_parent_index
 
 
 def list_referencing_keys(table: Table, catalog: Catalog) -> list[tuple[Table, ForeignKey]]:
@@ -90,11 +90,13 @@ def refuse_lost_indexes(
     """Raise 1553 if a foreign key from or to this table, other than the `added` ones, loses its index."""
     new_names = {source.lower(): name for name, source in origin.items() if source is not None}
     staying = {fk.name for fk in new.foreign_keys} - set(added)
-    needed = [fk.columns for fk in old.foreign_keys if fk.name in staying]
+    needed = [(find_covering_index, fk.columns) for fk in old.foreign_keys if fk.name in staying]
     needed += [
-        fk.ref_columns for child, fk in list_referencing_keys(old, catalog) if child is not old or fk.name in staying
+        (find_parent_index, fk.ref_columns)
+        for child, fk in list_referencing_keys(old, catalog)
+        if child is not old or fk.name in staying
     ]
-    for columns in needed:
-        index = find_covering_index(old, columns)
-        if index is not None and find_covering_index(new, [new_names.get(c.lower(), c) for c in columns]) is None:
+    for find, columns in needed:
+        index = find(old, columns)
+        if index is not None and find(new, [new_names.get(c.lower(), c) for c in columns]) is None:
             raise mysql_error(1553, index.name)

@@ -9,10 +9,13 @@ from collections.abc import Collection, Iterator, Mapping
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import Catalog, Check, ForeignKey, Table
+from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.sql.functions.aggregates import is_aggregate_name
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
+from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.parse.portability.extensions import extension
@@ -22,10 +25,16 @@ from aurora_mysql.sql.parse.tokens.lexer import tokenize
 from aurora_mysql.sql.statements.ddl.alter_validation import list_referencing_keys
 from aurora_mysql.sql.statements.ddl.foreign_keys import check_against_parent
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
+from aurora_mysql.sql.statements.ddl.table_builder import MAX_KEY_BYTES
 
 #: Expressions that are certainly not conditions. Of function calls, only IF and similar ones are recognized.
 _VALUES = (exp.Column, exp.Literal, exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.Case, exp.If, exp.Cast)
 _VALUE_FUNCTIONS = ("if", "ifnull", "coalesce", "nullif", "length", "char_length")
+#: The functions that MySQL rejects in a default, with its errors.
+_NOT_IN_DEFAULTS = {"default": 3773, "name_const": 3769} | dict.fromkeys(
+    ("found_rows", "row_count", "last_insert_id", "is_free_lock", "is_used_lock", "release_lock", "release_all_locks",
+     "current_user", "session_user", "system_user", "user", "version", "values"), 3770
+)  # fmt: skip
 
 
 def warn_about_definition(
@@ -38,13 +47,55 @@ def warn_about_definition(
     if renamed:  # the keys of other tables still have the old column names
         warnings = [warning for warning in warnings if warning[0] != 3734]
     for check in () if old is None else old.checks:
-        if referenced_columns(check.expression) & {name.lower() for name in renamed}:
+        is_kept = any(other.name == check.name for other in new.checks)
+        if is_kept and referenced_columns(check.expression) & {name.lower() for name in renamed}:
             warnings.append(extension(3959, f"Renaming a column of the check constraint '{check.name}'"))
     for number, message in (*_option_warnings(options, new), *warnings):
         run.ctx.warn("Warning", number, message)
 
 
+def warn_about_rename(run: DdlRun, target: tuple[str, str]) -> None:
+    """Add the warnings for a table that now has the name `target`, and so may have other constraint names."""
+    catalog = run.catalog
+    if (table := catalog.table(*target)) is None:
+        return
+    warnings = [*_name_problems(table), *_foreign_key_problems(table, catalog)]
+    own = _list_constraint_names(table)
+    for other in catalog.tables.values() if own else ():
+        if other.database == table.database and other is not table:
+            shared = sorted(own & _list_constraint_names(other))
+            warnings += [extension(errno, f"A second constraint with the name '{name}'") for errno, name in shared]
+    for warning in warnings:
+        run.ctx.warn("Warning", *warning)
+
+
+def warn_about_algorithm(run: DdlRun, spec: AlterSpec, *, would_copy: bool) -> None:
+    """Warn if MySQL rejects the ALGORITHM or LOCK clause. `would_copy` says that it would copy the table."""
+    algorithm = spec.modifiers.get("ALGORITHM")
+    is_reported = any(warning.errno == 1846 for warning in run.ctx.warnings)
+    if algorithm == "INSTANT" and "LOCK" in spec.modifiers:
+        run.ctx.warn("Warning", *extension(1221, "ALGORITHM=INSTANT with a LOCK clause"))
+    elif spec.online_clauses and (would_copy or algorithm == "COPY") and not is_reported:
+        run.ctx.warn("Warning", 1846, f"MySQL 8.0 may reject {spec.online_clauses[0]} for this change.")
+
+
+def _list_constraint_names(table: Table) -> set[tuple[int, str]]:
+    """Return the names of the checks and foreign keys, each after MySQL's error for a duplicate."""
+    return {(3822, one.name.lower()) for one in table.checks} | {(1826, one.name.lower()) for one in table.foreign_keys}
+
+
+def _name_problems(table: Table) -> Iterator[FormWarning]:
+    names = [name for _, name in sorted(_list_constraint_names(table))] + [index.name for index in table.indexes]
+    names += [name for fk in table.foreign_keys for name in (fk.ref_database, fk.ref_table, *fk.ref_columns)]
+    return (extension(1059, f"The name '{name}' of over 64 characters") for name in names if len(name) > 64)
+
+
 def _option_warnings(options: Mapping[str, str], table: Table) -> Iterator[FormWarning]:
+    if options.get("ENGINE", "InnoDB").lower() == "innodb":
+        if options.get("ROW_FORMAT", "").upper() in ("FIXED", "PAGE"):
+            yield extension(1031, f"ROW_FORMAT={options['ROW_FORMAT']}")
+        if options.get("KEY_BLOCK_SIZE", "0") not in ("0", "1", "2", "4", "8", "16"):
+            yield extension(1031, f"KEY_BLOCK_SIZE={options['KEY_BLOCK_SIZE']}")
     if options.get("ENGINE", "InnoDB").lower() != "innodb":
         yield 1266, f"Using storage engine InnoDB for table '{table.name}'"
     if options.get("ENCRYPTION", "N").upper() == "Y":
@@ -57,6 +108,7 @@ def _find_problems(table: Table, catalog: Catalog) -> Iterator[FormWarning]:
     for check in table.checks:
         yield from _check_problems(check)
         yield from _check_action_problems(check, table)
+    yield from _name_problems(table)
     yield from _column_problems(table)
     yield from _index_problems(table)
     if not table.temporary:
@@ -89,14 +141,46 @@ def _column_problems(table: Table) -> Iterator[FormWarning]:
     if all(column.invisible for column in table.user_columns):
         yield extension(4028, "A table without a visible column")
     for column in table.columns:
-        default = column.default if column.default_is_expr else None
-        if default and "@" in default and any(token.kind in ("uservar", "sysvar") for token in tokenize(default)):
-            yield extension(3772, f"A variable in the default of '{column.name}'")
+        if column.default_is_expr:
+            yield from _default_problems(column, table)
+        if any(len(member) > 255 for member in column.type.values):
+            yield extension(3505, f"A member of over 255 characters in '{column.name}'")
+        if column.type.name == "set" and any("," in member for member in column.type.values):
+            yield extension(1367, f"A member with a comma in '{column.name}'")
         if column.auto_increment and column.type.name in ("float", "double"):
             yield 3856, f"AUTO_INCREMENT for the floating point column '{column.name}' is deprecated in MySQL 8.0."
-        is_virtual = column.generated is not None and not column.generated_stored
-        if is_virtual and table.primary is not None and column.name in table.primary.columns:
+        if _is_virtual(column) and table.primary is not None and column.name in table.primary.columns:
             yield extension(3106, "A virtual generated column in a primary key")
+
+
+def _is_virtual(column: Column | None) -> bool:
+    return column is not None and column.generated is not None and not column.generated_stored
+
+
+def _default_problems(column: Column, table: Table) -> Iterator[FormWarning]:
+    tokens = tokenize(column.default or "")
+    if any(token.kind in ("uservar", "sysvar") for token in tokens):
+        yield extension(3772, f"A variable in the default of '{column.name}'")
+    for name in (token.text.lower() for token in tokens if token.kind == "word"):
+        if name in _NOT_IN_DEFAULTS or is_aggregate_name(name):
+            yield extension(_NOT_IN_DEFAULTS.get(name, 1111), f"The function {name} in the default of '{column.name}'")
+    for name in sorted(referenced_columns(column.default or "")):
+        position = table.position.get(name, -1)
+        if position >= table.position[column.name.lower()] and table.columns[position].default_is_expr:
+            yield extension(3767, f"A later column with an expression in the default of '{column.name}'")
+
+
+def _key_part_problems(index: Index, table: Table) -> Iterator[FormWarning]:
+    max_part_bytes = 767 if table.options.get("ROW_FORMAT") in ("COMPACT", "REDUNDANT") else MAX_KEY_BYTES
+    for part in index.parts:
+        declared = table.columns[table.position[part.column.lower()]].type
+        size_bytes = (part.length or declared.length or 0) * CHARSETS[declared.charset or "binary"].max_bytes
+        max_bytes = 255 if declared.name in ("tinytext", "tinyblob") else max_part_bytes
+        if size_bytes > max_bytes:
+            yield extension(1071, f"A part of over {max_bytes} bytes in the key '{index.name}'")
+        elif declared.length == 0:
+            errno = 3761 if part.column.startswith(FUNCTIONAL_PREFIX) else 1167
+            yield extension(errno, f"An empty part in the key '{index.name}'")
 
 
 def _index_problems(table: Table) -> Iterator[FormWarning]:
@@ -104,6 +188,8 @@ def _index_problems(table: Table) -> Iterator[FormWarning]:
         yield extension(3522, "An invisible index that serves as the primary key")
     seen = set()
     for index in table.indexes:
+        if index.kind == "BTREE":
+            yield from _key_part_problems(index, table)
         shape = (index.parts, index.unique, index.kind)
         if index.name != "PRIMARY" and not index.generated:
             if shape in seen:
@@ -119,6 +205,13 @@ def _foreign_key_problems(table: Table, catalog: Catalog) -> Iterator[FormWarnin
         if parent is not None and (parent.database, parent.name) != (table.database, table.name):
             links.append((table, fk, parent))
     for child, fk, parent in links:
+        columns = list(map(child.column, fk.columns))
+        if any(map(_is_virtual, [*columns, *map(parent.column, fk.ref_columns)])):
+            yield extension(3733, f"A virtual column in the foreign key '{fk.name}'")
+        if "SET NULL" in (fk.on_delete, fk.on_update) and any(column and not column.nullable for column in columns):
+            yield extension(1830, f"A NOT NULL column that '{fk.name}' sets to NULL")
+        if parent.partitioning is not None:
+            yield extension(1506, f"A partitioned parent of the foreign key '{fk.name}'")
         try:
             check_against_parent(child, fk, parent)
         except MySQLError as error:

@@ -35,10 +35,14 @@ def check_deterministic(expression: str, column: str) -> None:
         is_mutable = is_call and volatility_of(name, has_arguments) is not Volatility.IMMUTABLE
         if reads_outside or (is_mutable and not FUNCTIONS[name].generated_column_exception):
             if column.startswith(FUNCTIONAL_PREFIX):
-                raise mysql_error(3758, column.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0])
+                raise mysql_error(3758, _get_index_name(column))
             if reads_outside:
                 raise mysql_error(3102, column)
             raise mysql_error(3763, column, FUNCTIONS[name].names[0])
+
+
+def _get_index_name(hidden_column: str) -> str:
+    return hidden_column.removeprefix(FUNCTIONAL_PREFIX).rsplit("!", 2)[0]
 
 
 def check_generated(columns: Sequence[Column]) -> None:
@@ -64,6 +68,8 @@ def check_generated(columns: Sequence[Column]) -> None:
         if names & later:
             raise mysql_error(3107)
         if names & auto_increment:
+            if column.name.startswith(FUNCTIONAL_PREFIX):
+                raise mysql_error(3754, _get_index_name(column.name))
             raise mysql_error(3109, column.name)
         later.discard(column.name.lower())
 

@@ -32,10 +32,18 @@ def add_foreign_key(
     parent = table if parent_is_self else catalog.table(fk.ref_database, fk.ref_table)
     if parent is None:
         if checked:
+            _check_parent_names(fk)
             raise mysql_error(1824, fk.ref_table)
     else:
         fk = check_against_parent(table, fk, parent)
     return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
+
+
+def _check_parent_names(fk: ForeignKey) -> None:
+    """Raise 1059, 1103 or 1166 if no parent can have the names that `fk` uses."""
+    for errno, name in ((1059, fk.ref_database), (1103, fk.ref_table), *((1166, name) for name in fk.ref_columns)):
+        if len(name) > 64 or name.endswith(" "):
+            raise mysql_error(errno, name)
 
 
 def _refuse_duplicate(name: str, existing: Sequence[ForeignKey]) -> None:
@@ -85,7 +93,7 @@ def check_against_parent(table: Table, fk: ForeignKey, parent: Table) -> Foreign
         if not are_compatible(child.type, referenced.type) or child.type.collation != referenced.type.collation:
             raise mysql_error(3780, child.name, referenced.name, fk.name)
         names.append(referenced.name)
-    if not any(_covers(index, names) for index in parent.indexes):
+    if find_parent_index(parent, names) is None:
         raise mysql_error(1822, fk.name, parent.name)
     return replace(fk, ref_columns=tuple(names))
 
@@ -94,7 +102,9 @@ def are_compatible(a: ColumnType, b: ColumnType) -> bool:
     """Return True if a foreign key can link columns of these types, provided that their collations are equal."""
     if a.name == "decimal" and (a.length, a.scale) != (b.length, b.scale):
         return False
-    return {a.name, b.name} <= {"char", "varchar"} or (a.name == b.name and a.unsigned == b.unsigned)
+    if a.name != b.name:
+        return {a.name, b.name} in ({"char", "varchar"}, {"binary", "varbinary"})
+    return a.unsigned == b.unsigned or a.name in ("decimal", "float", "double")
 
 
 def _covers(index: Index, columns: Sequence[str]) -> bool:
@@ -153,6 +163,28 @@ class ImplicitNames:
 
     def next(self) -> str:
         return f"{self._prefix}{self._last + 1}"
+
+
+def rename_definition(table: Table, target: tuple[str, str]) -> Table:
+    """Return `table` with a new database and name, which its implicit constraint names follow."""
+
+    def rename(name: str, infix: str) -> str:
+        number = name.removeprefix(table.name + infix)
+        return target[1] + infix + number if number != name and number.isdigit() else name
+
+    keys = tuple(replace(fk, name=rename(fk.name, "_ibfk_")) for fk in table.foreign_keys)
+    checks = tuple(replace(check, name=rename(check.name, "_chk_")) for check in table.checks)
+    return replace(table, database=target[0], name=target[1], foreign_keys=keys, checks=checks)
+
+
+def find_parent_index(table: Table, columns: Sequence[str]) -> Index | None:
+    """Return the first index that a foreign key to `columns` can use. Each index ends with the primary key."""
+    key_parts = () if table.key_index is None else table.key_index.parts
+    for index in table.indexes:
+        suffix = [part for part in key_parts if part.column not in index.columns]
+        if _covers(replace(index, parts=(*index.parts, *suffix)), columns):
+            return index
+    return None
 
 
 def find_covering_index(table: Table, columns: Sequence[str]) -> Index | None:

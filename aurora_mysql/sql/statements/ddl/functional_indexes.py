@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 from collections.abc import Sequence
+
+from sqlglot import exp
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, ColumnType, Database, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
@@ -16,6 +19,7 @@ from aurora_mysql.sql.parse.ddl.nodes import EXPRESSION_PREFIX, ColumnSpec, KeyS
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.ddl.stored_expressions import canonicalize, column_name_map, strip_qualifiers
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.tokens.lexer import tokenize
 from aurora_mysql.sql.statements.ddl.alter_definition import apply_column_clauses
 from aurora_mysql.sql.statements.ddl.create import build_table
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
@@ -94,13 +98,18 @@ def extract_hidden_columns(
 
 
 def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expression: str) -> ColumnSpec:
-    name = f"{FUNCTIONAL_PREFIX}{key}!{number}!0"
+    names = (f"{FUNCTIONAL_PREFIX}{key}!{number}!{attempt}" for attempt in itertools.count())
+    name = next(name for name in names if table.column(name) is None)  # a renamed index keeps its columns
     expression, array_type = try_parse_array_cast(expression) or (expression, None)
+    if any(token.kind == "word" and token.upper in ("SELECT", "VALUES") for token in tokenize(expression)):
+        raise mysql_error(3758, key)
     text = canonicalize(
         strip_qualifiers(expression, table),
         column_name_map(table.columns),
         lambda unknown: mysql_error(1054, unknown, "functional index"),
     )
+    if isinstance(parse_one_mysql(f"SELECT ({text})").expressions[0].unnest(), exp.Tuple):
+        raise mysql_error(3800, key)
     if array_type is not None:
         infer_expression_type(run, table, text)  # This reports the errors in the expression.
         return ColumnSpec(name, array_type, generated=text, invisible=True)
@@ -109,7 +118,9 @@ def _build_hidden_column(run: DdlRun, table: Table, key: str, number: int, expre
     kind = infer_expression_type(run, table, text)
     if kind.name in GEOMETRY_TYPES:
         raise mysql_error(3760)
-    if kind.name in TEXT_BYTES or kind.name == "json":
+    if kind.name == "json":
+        raise mysql_error(3753)
+    if kind.name in TEXT_BYTES:
         raise mysql_error(3757)
     return ColumnSpec(
         name,

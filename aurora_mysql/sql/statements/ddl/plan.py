@@ -22,6 +22,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
+from aurora_mysql.sql.statements.transactions.table_locks import follow_schema_change
 
 SYSTEM_SCHEMAS = {"information_schema", "mysql", "performance_schema", "sys"}
 
@@ -129,7 +130,10 @@ class DdlRun:
         ctx = self.ctx
         delta = delta if ctx.amend_delta is None else ctx.amend_delta(delta)
         if ctx.draft is None:
+            before = self.engine.catalog
             await self.engine.commit_schema(ctx, delta, statements, lock=lock, changes=changes)
+            if ctx.table_locks:
+                follow_schema_change(self.engine, ctx, before, delta)
         else:
             await ctx.draft.add(delta, statements, lock, changes, text=ctx.ddl_text, time=statement_time(ctx))
 

@@ -22,6 +22,9 @@ def is_spatial_key(key: KeySpec, columns: Sequence[Column]) -> bool:
     if key.kind == "FULLTEXT" or not (has_geometry or key.kind == "SPATIAL"):
         return False
     if key.kind in ("PRIMARY", "UNIQUE"):
+        virtual = {column.name.lower() for column in columns if column.generated and not column.generated_stored}
+        if key.parts[0][0].lower() in virtual:
+            raise mysql_error(3106, "Spatial index on virtual generated column")
         raise mysql_error(3728)
     if len(key.parts) > 1:
         raise mysql_error(1070, 1)

@@ -14,6 +14,7 @@ from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock,
 from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
 from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_parts
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
@@ -227,6 +228,9 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
         for action in spec.actions:
             if action.kind == "rename table":
                 plan_ctx.require_on_table("DROP", spec.database or plan_ctx.database, spec.name)
+                if not (action.target[0] or plan_ctx.database):
+                    plan_ctx.ctx.warn("Warning", *extension(1046, "A new name without a database"))
+                action.target = (action.target[0] or plan_ctx.database or spec.database, action.target[1])
                 _require_rename_target(plan_ctx, action.target)
             if action.foreign_key is not None:
                 _require_references(plan_ctx, spec.database, action.foreign_key)

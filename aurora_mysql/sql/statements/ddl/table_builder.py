@@ -70,7 +70,7 @@ def build_column(spec: ColumnSpec, table_charset: tuple[str, str], zone: dt.tzin
     if name.lower() == HIDDEN_KEY:
         raise mysql_error(1166, name)
     column_type = _resolve_type(spec, table_charset)
-    if column_type.name in ("enum", "set"):
+    if column_type.name in ("enum", "set") and not spec.may_repeat_members:
         check_members(name, column_type)
     if (primary or spec.primary) and spec.nullable is True:
         raise mysql_error(1171)
@@ -136,17 +136,6 @@ def apply_default(column: Column, kind: str, text: str, zone: dt.tzinfo) -> Colu
     if column.type.name in _BLOBS or column.type.name == "json" or column.type.name in GEOMETRY_TYPES:
         raise mysql_error(1101, name)
     return replace(column, default=_normalize_default(column, text, zone), default_is_expr=False)
-
-
-def keep_text_defaults(run: DdlRun, specs: Iterable[ColumnSpec]) -> None:
-    """Without strict mode, turn literal defaults of TEXT, BLOB and JSON columns into expressions, with a warning.
-
-    MariaDB dumps contain such defaults. MySQL would drop them, but accepts them as expressions.
-    """
-    for spec in specs if not run.strict else ():
-        if spec.default_kind == "literal" and (spec.type.name in _BLOBS or spec.type.name == "json"):
-            spec.default_kind = "expression"
-            run.ctx.warn("Warning", 1101, mysql_error(1101, spec.name).message)
 
 
 def refuse_zero_defaults(run: DdlRun, columns: Iterable[Column]) -> None:
@@ -366,8 +355,14 @@ def sort_indexes(indexes: Sequence[Index], columns: Sequence[Column]) -> tuple[I
 
 
 def build_check(spec: CheckSpec, name: str, columns: Mapping[str, str]) -> Check:
-    """Build a CHECK constraint. Raises 3820 for a column not in `columns`, 3814 for a stored function."""
-    expression = canonicalize(spec.expression, columns, lambda column_name: mysql_error(3820, name, column_name))
+    """Build a CHECK constraint. Raises 3813 or 3820 for an unknown column, 3814 or 3815 for a routine or subquery."""
+
+    def build_error(unknown: str) -> MySQLError:
+        if unknown.upper() == "SELECT":
+            return mysql_error(3815, name)
+        return mysql_error(3813, name) if spec.column else mysql_error(3820, name, unknown)
+
+    expression = canonicalize(spec.expression, columns, build_error)
     check_builtin_calls(expression, 3814, name)
     return Check(name, expression, spec.enforced)
 

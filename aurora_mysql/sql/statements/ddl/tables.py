@@ -16,10 +16,13 @@ from aurora_mysql.catalog.stored_programs import Trigger
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.sql.parse.ddl.nodes import TableSpec
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
-from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
+from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition, warn_about_rename
+from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns
+from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_table
 from aurora_mysql.sql.statements.ddl.name_locks import reserve_names
 from aurora_mysql.sql.statements.ddl.partitions.alter import apply_partitioning
 from aurora_mysql.sql.statements.ddl.plan import SYSTEM_SCHEMAS, DdlRun, ok_with_note
@@ -36,7 +39,7 @@ from aurora_mysql.sql.statements.ddl.session_rules import (
     substitute_engine,
 )
 from aurora_mysql.sql.statements.ddl.spatial_indexes import warn_about_missing_srids
-from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, keep_text_defaults, refuse_zero_defaults
+from aurora_mysql.sql.statements.ddl.table_builder import check_identifier, refuse_zero_defaults
 from aurora_mysql.sql.statements.ddl.temporary import find_temporary_table, truncate_temporary
 
 Name = tuple[str, str]
@@ -108,7 +111,7 @@ async def _define_table(run: DdlRun, spec: TableSpec) -> tuple[Table, TableSpec]
         source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
         table = dataclasses.replace(build_table_like(source, database.name, spec.name, run.catalog), temporary=False)
     else:
-        keep_text_defaults(run, spec.columns)
+        relax_table(run, spec, database)
         spec = add_functional_columns(run, add_generated_key(run, spec), database)
         table = await _build_table(run, spec)
         refuse_zero_defaults(run, table.columns)
@@ -241,6 +244,8 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
                 raise mysql_error(1050, target[1])
             view = catalog.views.get(source)
             if view is not None and source not in catalog.tables:
+                if target[0] != source[0]:
+                    run.ctx.warn("Warning", *extension(1450, "Moving a view to another database"))
                 moved = dataclasses.replace(view, database=target[0], name=target[1])
                 catalog = catalog.apply(CatalogDelta(views={source: None, target: moved}))
                 continue
@@ -250,8 +255,14 @@ async def rename_tables(run: DdlRun, pairs: Sequence[tuple[Name, Name]]) -> Resu
             catalog = catalog.apply(build_rename_delta(catalog, table, target))
         tables = _find_changes(before.tables, catalog.tables)
         views, triggers = _find_changes(before.views, catalog.views), _find_changes(before.triggers, catalog.triggers)
-        touched = [before.tables[key] for key in tables if key in before.tables]
+        touched = [
+            before.tables[key]
+            for key in tables
+            if key in before.tables and run.ctx.table_locks.get(key, "WRITE") == "WRITE"
+        ]
         await run.commit(CatalogDelta(tables=tables, views=views, triggers=triggers), (), touched)
+        for target in targets:
+            warn_about_rename(run, target)
     return Ok()
 
 
@@ -268,20 +279,7 @@ def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogD
             return fk
         return dataclasses.replace(fk, ref_database=target[0], ref_table=target[1])
 
-    def implicit(name: str, infix: str) -> str:
-        prefix = source[1] + infix
-        rest = name[len(prefix) :]
-        return target[1] + infix + rest if name.startswith(prefix) and rest.isdigit() else name
-
-    moved = dataclasses.replace(
-        table,
-        database=target[0],
-        name=target[1],
-        foreign_keys=tuple(
-            dataclasses.replace(follow(fk), name=implicit(fk.name, "_ibfk_")) for fk in table.foreign_keys
-        ),
-        checks=tuple(dataclasses.replace(c, name=implicit(c.name, "_chk_")) for c in table.checks),
-    )
+    moved = rename_definition(dataclasses.replace(table, foreign_keys=tuple(map(follow, table.foreign_keys))), target)
     tables: dict[Name, Table | None] = {source: None, target: moved}
     for child, _ in catalog.referencing.get(source, []):
         if child is not table:

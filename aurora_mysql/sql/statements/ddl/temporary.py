@@ -19,7 +19,9 @@ from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
 from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition
+from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns, expand_functional_keys
+from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_alteration, relax_table
 from aurora_mysql.sql.statements.ddl.partitions.rules import validate_partitioning
 from aurora_mysql.sql.statements.ddl.plan import DdlRun, ok_with_note, raise_or_note
 from aurora_mysql.sql.statements.ddl.populate import add_selected_columns, insert_selected, run_select
@@ -34,7 +36,7 @@ from aurora_mysql.sql.statements.ddl.session_rules import (
     require_primary_key,
     substitute_engine,
 )
-from aurora_mysql.sql.statements.ddl.table_builder import keep_text_defaults, refuse_zero_defaults
+from aurora_mysql.sql.statements.ddl.table_builder import refuse_zero_defaults
 
 Name = tuple[str, str]
 
@@ -68,7 +70,7 @@ async def create_temporary(run: DdlRun, spec: TableSpec) -> Result:
         source = find_temporary_table(run, spec.like) or run.get_table(*spec.like)
         table = build_table_like(source, database.name, spec.name, empty_catalog)
     else:
-        keep_text_defaults(run, spec.columns)
+        relax_table(run, spec, database)
         table = build_table(
             add_functional_columns(run, add_generated_key(run, spec), database),
             database,
@@ -113,6 +115,7 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
 
     key = (table.database, table.name)
     apply_implicit_timestamps(run, spec.columns, table)
+    relax_alteration(run, spec, table)
     spec = expand_functional_keys(run, table, spec)
     altered = alter_definition(table, spec, Catalog(tables={key: table}), run.zone, fk_checked=False)
     validate_partitioning(altered.table)  # LIKE copies the partitions
@@ -129,9 +132,7 @@ async def alter_temporary(run: DdlRun, table: Table, spec: AlterSpec) -> Result:
     converter = RowConverter(run, table, altered)
     batch = await converter.convert(await asyncio.to_thread(build_batch, table, by_key))
     counter = compute_counter(table, altered, run.engine.auto_increment.peek(table), converter.highest)
-    new = dataclasses.replace(
-        altered.table, id=next_temporary_id(), database=target[0], name=target[1], auto_increment=counter
-    )
+    new = dataclasses.replace(rename_definition(altered.table, target), id=next_temporary_id(), auto_increment=counter)
 
     def check(cursor: duckdb.DuckDBPyConnection) -> list[Row]:
         with register(cursor, new, batch) as relation:

@@ -6,17 +6,19 @@ import asyncio
 import dataclasses
 import itertools
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import CatalogDelta, View
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
 from aurora_mysql.sql.compiler.queries import compile_select, describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import mark_metadata_only
+from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.statements import check_text
@@ -45,7 +47,7 @@ class ViewSpec:
 def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = False) -> Plan:
     """Plan CREATE or ALTER VIEW, with `cur` positioned after the first keyword."""
     replace = cur.accept_word("OR", "REPLACE")
-    algorithm, security = "UNDEFINED", "DEFINER"
+    algorithm, security = "UNDEFINED", ""
     definer = ""
     while not cur.accept_word("VIEW"):
         if cur.accept_word("ALGORITHM"):
@@ -68,15 +70,20 @@ def plan_create_view(cur: TokenCursor, plan_ctx: PlanContext, *, alter: bool = F
     plan_ctx.require("CREATE VIEW", database or plan_ctx.database, name)
     if replace or alter:
         plan_ctx.require("DROP", database or plan_ctx.database, name)
+    # ALTER VIEW keeps the attributes that it doesn't name.
+    altered = plan_ctx.catalog.views.get((database or plan_ctx.database, name)) if alter else None
+    spec.security = security or ("DEFINER" if altered is None else altered.security)
+    if altered is not None and algorithm == "UNDEFINED":
+        spec.algorithm = altered.algorithm
     if not definer:
-        # ALTER VIEW keeps the existing definer.
-        altered = plan_ctx.catalog.views.get((database or plan_ctx.database, name)) if alter else None
         spec.definer = get_current_definer(plan_ctx) if altered is None else altered.definer
         require_definer_privilege(plan_ctx, spec.definer)
     check_text(definition)
     tree = parse_one_mysql(definition)
+    if tree.find(exp.Into) is not None:
+        raise mysql_error(1350, "INTO")
     _mark_own_tables(tree)
-    compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition))
+    compile_select(tree, dataclasses.replace(plan_ctx, sql_text=definition, defines_view=True))
     return DdlPlan(plan_ctx, lambda run: _create(run, spec))
 
 
@@ -182,15 +189,50 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
     for node in tree.find_all(exp.Table):
         if (node.db or run.database, node.name) in run.ctx.temporary.tables:
             raise mysql_error(1352, node.name)
-    inner = run.make_context(run.engine.catalog, spec.definition)
+    inner = dataclasses.replace(run.make_context(run.engine.catalog, spec.definition), defines_view=True)
     result_names = [c.name for c in describe_query(tree, inner)]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
-    return tuple(names), mark_view_text(_expand_star(spec.definition, tree, result_names), tree)
+    definition = _expand_star(spec.definition, tree, result_names)
+    if run.database and run.resolve_schema(spec.database) != run.database:
+        definition = _qualify_names(run, definition, tree)
+    return tuple(names), mark_view_text(definition, tree)
+
+
+def _qualify_names(run: DdlRun, definition: str, tree: exp.Expression) -> str:
+    """Add the current database to the tables and stored functions, which a view looks up in its own database."""
+    ctes = {cte.alias.lower() for cte in tree.find_all(exp.CTE)}
+    names = {node.name for node in tree.find_all(exp.Table) if not node.db and node.name.lower() not in ctes}
+    names = {name for name in names if name.lower() != "dual"}
+    for call in tree.find_all(exp.Anonymous):
+        if not is_builtin(call.name) and run.catalog.routine(run.database, "FUNCTION", call.name):
+            names.add(call.name)
+
+    def count_qualified(text: str) -> int:
+        nodes = parse_one_mysql(text).find_all(exp.Table, exp.Dot)
+        return sum(
+            bool(n.db) if isinstance(n, exp.Table) else n.expression.name in names and not is_builtin(n.expression.name)
+            for n in nodes
+        )
+
+    # The tree has no positions, so the parser tells for each occurrence of a name whether it is one of these objects.
+    tokens, count = tokenize(definition), count_qualified(definition)
+    for position, token in reversed(list(enumerate(tokens))):
+        is_dotted = any(other.text == "." for other in tokens[position - 1 : position + 2])
+        if token.kind in ("word", "ident") and token.value in names and not is_dotted:
+            candidate = f"{definition[: token.start]}{backtick(run.database)}.{definition[token.start :]}"
+            with suppress(MySQLError):  # an alias or keyword can't be qualified
+                if count_qualified(candidate) > count:
+                    definition, count = candidate, count + 1
+    return definition
+
+
+def is_valid_column_name(name: str) -> bool:
+    return 0 < len(name) <= 64 and not name.endswith(" ")
 
 
 def _make_names_unique(result_names: Sequence[str], tree: exp.Expression) -> list[str]:
-    """Return the result column names, with ``Name_exp_`` names for unaliased expressions whose name is taken."""
+    """Return the result column names, with ``Name_exp_`` names for unaliased expressions with an unusable name."""
     items = tree.selects if isinstance(tree, exp.Query) else []
     stars = [at for at, item in enumerate(items) if item.is_star] or [len(items)]
     positions = {*range(stars[0]), *range(stars[-1] + 1 - len(items), 0)}
@@ -198,8 +240,9 @@ def _make_names_unique(result_names: Sequence[str], tree: exp.Expression) -> lis
     names = list(result_names)
     taken = {name.lower() for at, name in enumerate(names) if at not in unnamed}
     for at in unnamed:
+        first = result_names[at] if is_valid_column_name(result_names[at]) else f"Name_exp_{at + 1}"
         others = (f"Name_exp_{f'{number}_' if number else ''}{result_names[at]}" for number in itertools.count())
-        names[at] = next(name for name in itertools.chain([result_names[at]], others) if name.lower() not in taken)
+        names[at] = next(name for name in itertools.chain([first], others) if name.lower() not in taken)
         taken.add(names[at].lower())
     return names
 

@@ -38,6 +38,7 @@ class FlattenedView:
 
     Attributes:
         tables: the base tables, each with its alias and the security context in which it is accessed.
+        read_only: the joined views and derived tables that are not updatable, likewise.
         columns: the expression of each column, by its name in lower case.
         conditions: those of WHERE and of the joins, outermost first.
         checks: the conditions that a CHECK OPTION enforces, each with its view.
@@ -46,6 +47,7 @@ class FlattenedView:
     """
 
     tables: list[exp.Table] = field(default_factory=list)
+    read_only: list[exp.Expression] = field(default_factory=list)
     columns: dict[str, exp.Expression] = field(default_factory=dict)
     conditions: list[exp.Expression] = field(default_factory=list)
     checks: list[tuple[View, exp.Expression]] = field(default_factory=list)
@@ -59,13 +61,15 @@ class FlattenedView:
 
     @property
     def is_join(self) -> bool:
-        return len(self.tables) > 1
+        return len(self.tables) + len(self.read_only) > 1
 
     def get_assignable(self, name: str) -> exp.Column:
         """Return the base column behind a column of the view. Raises 1054, or 1348 if the column is computed."""
         column = self.columns.get(name.lower())
         if column is None:
             raise mysql_error(1054, name, "field list")
+        while isinstance(column, exp.Collate | exp.Paren):
+            column = column.this
         if not isinstance(column, exp.Column):
             raise mysql_error(1348, name)
         return column.copy()
@@ -90,6 +94,16 @@ def reads_table(tree: exp.Expr, table: tuple[str, str], catalog: Catalog, depth:
         if key == table or (view is not None and reads_table(parse_view_definition(view), table, catalog, depth + 1)):
             return True
     return False
+
+
+def list_merged_names(view: View, catalog: Catalog) -> list[tuple[str, str]]:
+    """Return the names of `view` and of the tables and views that MySQL merges with it into a statement."""
+    names = [(view.database, view.name)]
+    for name in names:
+        inner = catalog.views.get(name)
+        if inner and inner.algorithm != "TEMPTABLE" and isinstance(select := parse_view_definition(inner), exp.Select):
+            names.extend({(node.text("db"), node.name) for node in _list_merged_tables(select)} - set(names))
+    return names
 
 
 def is_updatable(view: View, ctx: SessionContext, services: InstanceServices) -> bool:
@@ -122,20 +136,24 @@ def _flatten(
     subqueries = [query for query in select.find_all(exp.Select) if query is not select]
     taken.update(node.alias_or_name.lower() for query in subqueries for node in iter_table_nodes(query))
     flat, parts = FlattenedView(views=[(view, caller)]), []
+    for named in select.find_all(exp.Table, exp.Anonymous):
+        set_security_context(named, actor)
     for node in nodes:
         key, part = (node.text("db"), node.name), None
         if key in catalog.tables:
             part = _flatten_table(catalog.tables[key], node.alias_or_name if nodes[1:] else node.name, actor, taken)
         elif key in catalog.views:
             part = _flatten((*path, catalog.views[key]), actor, taken, plan_ctx)
+        if part is None and (key in catalog.views or isinstance(node, exp.Subquery)):
+            part = _keep_unmerged(node, taken)
         if part is None:
             return None
         parts.append(part)
         flat.tables += part.tables
-    if not parts or any(reads_table(query, (one.db, one.name), catalog) for query in subqueries for one in flat.tables):
+        flat.read_only += part.read_only
+    rereads = (reads_table(query, (one.db, one.name), catalog) for query in subqueries for one in flat.tables)
+    if not flat.tables or (not flat.is_join and any(rereads)):
         return None
-    for named in select.find_all(exp.Table, exp.Anonymous):
-        set_security_context(named, actor)
     _merge_clauses(flat, select, parts, replace(plan_ctx, database=view.database, sql_text=view.definition))
     if view.check_option != "NONE" or any(above.check_option == "CASCADED" for above in path):
         flat.checks = [(view, condition) for condition in flat.conditions]
@@ -162,14 +180,28 @@ def _list_all_joins(select: exp.Select) -> list[exp.Join]:
     return [*list_joins(select.args["from_"].this), *list_joins(select)]
 
 
-def _flatten_table(table: Table, name: str, actor: SecurityContext, taken: set[str]) -> FlattenedView:
-    alias = name
+def _take_alias(alias: str, taken: set[str]) -> str:
     while alias.lower() in taken:
         alias += "#"
     taken.add(alias.lower())
+    return alias
+
+
+def _keep_unmerged(node: exp.Expression, taken: set[str]) -> FlattenedView:
+    """Return the part for a view or derived table that a write only reads."""
+    copy, alias = node.copy(), exp.to_identifier(_take_alias(node.alias_or_name, taken), quoted=True)
+    copy.set("joins", None)
+    copy.set("alias", exp.TableAlias(this=alias, columns=copy.args["alias"].columns if copy.alias else None))
+    return FlattenedView(read_only=[copy])
+
+
+def _flatten_table(table: Table, name: str, actor: SecurityContext, taken: set[str]) -> FlattenedView:
+    alias = _take_alias(name, taken)
     node = exp.table_(table.name, db=table.database, quoted=True, alias=exp.to_identifier(alias, quoted=True))
     set_security_context(node, actor)
-    return FlattenedView([node], {c.name.lower(): exp.column(c.name, alias, quoted=True) for c in table.columns})
+    return FlattenedView(
+        [node], columns={c.name.lower(): exp.column(c.name, alias, quoted=True) for c in table.columns}
+    )
 
 
 def _merge_clauses(flat: FlattenedView, select: exp.Select, parts: list[FlattenedView], plan_ctx: PlanContext) -> None:
@@ -181,7 +213,10 @@ def _merge_clauses(flat: FlattenedView, select: exp.Select, parts: list[Flattene
     by_relation = dict(zip(map(id, names.relations), parts, strict=True))
 
     def expand(column: RelationColumn) -> exp.Expression:
-        return by_relation[id(column.relation)].columns[column.name.lower()].copy()
+        part = by_relation[id(column.relation)]
+        if not part.tables:
+            return exp.column(column.name, part.read_only[0].alias, quoted=True)
+        return part.columns[column.name.lower()].copy()
 
     references = names.list_references(select)
     # An item that is only a name needs a parent in which to be replaced.

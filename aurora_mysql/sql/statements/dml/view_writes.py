@@ -23,13 +23,14 @@ from aurora_mysql.sql.bind.write_names import (
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import get_security_context
 from aurora_mysql.sql.parse.joins import find_outer_join, list_joins
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
 from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes, point_to_alias, use_table_name
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
-from aurora_mysql.sql.statements.dml.view_definition import FlattenedView, flatten_view
+from aurora_mysql.sql.statements.dml.view_definition import FlattenedView, flatten_view, list_merged_names
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables, filter_stored_relations
 
 
@@ -40,7 +41,10 @@ def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flat
         MySQLError: 1288 or 1471 for a target that is not updatable, 1348 for a computed column, 1356 for an invalid
             view; 1393, 1394, 1395 or 1235 for what a join view doesn't allow; and the errors of expressions.
     """
+    reads = _list_subquery_tables(tree, plan_ctx) if plan_ctx.catalog.views else []
     changed = (_rewrite_insert if isinstance(tree, exp.Insert) else _rewrite_update_or_delete)(tree, plan_ctx)
+    if reads:
+        _warn_about_read_target(tree, {name for name, is_view in reads if is_view or changed}, plan_ctx)
     if changed:
         record_write_privileges(tree, plan_ctx)
     for flat in changed:
@@ -50,9 +54,29 @@ def rewrite_view_write(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flat
     return changed
 
 
+def _list_subquery_tables(tree: exp.Expression, plan_ctx: PlanContext) -> list[tuple[tuple[str, str], bool]]:
+    """Return the tables that subqueries read without materializing them, each with True if through a view."""
+    reads = []
+    for node in () if isinstance(tree, exp.Insert) else tree.find_all(exp.Table):
+        if node.parent_select is not None and not node.parent_select.find_ancestor(exp.From, exp.Join, exp.CTE):
+            view = _find_view(node, plan_ctx)
+            names = list_merged_names(view, plan_ctx.catalog) if view else [(node.db or plan_ctx.database, node.name)]
+            reads += [(name, view is not None) for name in names]
+    return reads
+
+
+def _warn_about_read_target(tree: exp.Expression, reads: set[tuple[str, str]], plan_ctx: PlanContext) -> None:
+    tables = WriteTables(tree, plan_ctx)
+    written = [*(tables.find_owner(item.this) for item in tree.expressions), *map(tables.find_deleted, tables.deleted)]
+    if any(node and (node.text("db") or plan_ctx.database, node.name) in reads for node in written or tables.stored):
+        plan_ctx.hint_warnings += (extension(1443, "Changing a table that a subquery reads, by means of a view,"),)
+
+
 def add_view_checks(plan: Plan, changed: list[FlattenedView], plan_ctx: PlanContext) -> None:
     """Add the CHECK OPTIONs of single-table views to `plan`. Those of a join view are part of its query."""
     for flat in changed:
+        if isinstance(plan, InsertPlan):
+            plan.writer.view = flat.name
         if isinstance(plan, InsertPlan | UpdatePlan) and not flat.is_join:
             (table,) = flat.tables
             writer = plan.writer if isinstance(plan, InsertPlan) else plan.by_alias[table.alias].writer
@@ -71,10 +95,12 @@ def _list_aliases(tree: exp.Expression) -> set[str]:
 
 
 def _find_written_table(flat: FlattenedView, assigned: list[exp.Column]) -> exp.Table:
-    """Return the base table that has all the `assigned` columns. Raises 1393."""
+    """Return the base table that has all the `assigned` columns. Raises 1288, 1393."""
     aliases = {column.table for column in assigned}
     if flat.is_join and len(aliases) != 1:
         raise mysql_error(1393, flat.name)
+    if any(node.alias in aliases for node in flat.read_only):
+        raise mysql_error(1288, aliases.pop().rstrip("#"), "UPDATE")
     return next(table for table in flat.tables if aliases <= {table.alias})
 
 
@@ -84,15 +110,18 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
         return []
     names = Names(tree, plan_ctx)
     relation = names.add_table(target)
-    if (flat := flatten_view(view, _list_aliases(tree), plan_ctx)) is None:
+    if (flat := flatten_view(view, _list_aliases(tree), plan_ctx)) is None or flat.read_only:
         raise mysql_error(1471, target.alias_or_name, "INSERT")
     if flat.is_join:
-        _check_join_insert(tree, view, flat)
+        _check_join_insert(tree, flat)
     source = tree.expression
     rows = list(map(get_row_values, source.expressions)) if isinstance(source, exp.Values) else []
     inserted = [node.name for node in listed] or ([] if rows and not any(rows) else list(view.columns))
     columns = list(map(flat.get_assignable, inserted))
-    table = _find_written_table(flat, columns)
+    if len(set(columns)) < len({name.lower() for name in inserted}):
+        raise mysql_error(1471, target.alias_or_name, "INSERT")
+    updated = tree.args["conflict"].expressions if tree.args.get("conflict") else []
+    table = _find_written_table(flat, columns + [flat.get_assignable(item.this.name) for item in updated])
     values = [value for row in rows for value in row if value.find(exp.Column)]
     for value in values:
         names.bind(value)
@@ -114,11 +143,11 @@ def _rewrite_insert(tree: exp.Expression, plan_ctx: PlanContext) -> list[Flatten
     return [flat]
 
 
-def _check_join_insert(tree: exp.Expression, view: View, flat: FlattenedView) -> None:
+def _check_join_insert(tree: exp.Expression, flat: FlattenedView) -> None:
     if not isinstance(tree.this, exp.Schema):
         raise mysql_error(1394, flat.name)
-    if tree.args.get("conflict") is not None or tree.meta.get("replace"):
-        raise mysql_error(1471, view.name, "INSERT")
+    if tree.meta.get("replace"):
+        raise mysql_error(1395, flat.name)
     if any(owner.check_option != "NONE" for owner, _ in flat.checks):
         raise unsupported("INSERT into a view that joins WITH CHECK OPTION")
 
@@ -161,7 +190,8 @@ def _rewrite_update_or_delete(tree: exp.Expression, plan_ctx: PlanContext) -> li
             if alias not in views or (flat := flatten_view(views[alias], taken, plan_ctx)) is None:
                 raise mysql_error(1288, alias, tree.key.upper())
             if flat.is_join:
-                _prepare_join_update(tree, flat, is_alone=is_alone)
+                items = [item for item, target in zip(tree.expressions, targets, strict=False) if target == alias]
+                _prepare_join_update(tree, flat, items)
             changed[alias] = flat
     if changed:
         _rewrite_names(tree, tables, names, changed, targets)
@@ -189,16 +219,17 @@ def _add_alias(name: exp.Column, names: Names) -> str:
     return name.table
 
 
-def _prepare_join_update(tree: exp.Expression, flat: FlattenedView, *, is_alone: bool) -> None:
-    """Check that `tree` may change a join view, and pass the view's CHECK OPTIONs to the planner."""
+def _prepare_join_update(tree: exp.Expression, flat: FlattenedView, items: list[exp.Expression]) -> None:
+    """Check that the SET `items` may change a join view, and pass the view's CHECK OPTIONs to the planner."""
     if isinstance(tree, exp.Delete):
         raise mysql_error(1395, flat.name)
-    if not is_alone:
-        raise unsupported("UPDATE of a join view among several tables")
+    if any(join.side for join in list_joins(tree.this)):
+        raise unsupported("UPDATE of a join view in an outer join")
     if tree.args.get("order") or tree.args.get("limit"):
         raise mysql_error(1221, "UPDATE", "ORDER BY" if tree.args.get("order") else "LIMIT")
-    _find_written_table(flat, [flat.get_assignable(item.this.name) for item in tree.expressions])
-    tree.meta["view_checks"] = [(f"{view.database}.{view.name}", condition) for view, condition in flat.checks]
+    _find_written_table(flat, [flat.get_assignable(item.this.name) for item in items])
+    checks = [(f"{view.database}.{view.name}", condition) for view, condition in flat.checks]
+    tree.meta["view_checks"] = [*tree.meta.get("view_checks", ()), *checks]
 
 
 def _rewrite_names(
@@ -233,8 +264,8 @@ def _rewrite_names(
 
 def _replace_view(tree: exp.Expression, node: exp.Expression, flat: FlattenedView, *, is_alone: bool) -> None:
     """Put the base tables in the place of `node`, and add the view's conditions and order."""
-    first, *others = flat.tables
-    first.set("joins", [exp.Join(this=other) for other in others] or node.args.get("joins"))
+    first, *others = [*flat.tables, *flat.read_only]
+    first.set("joins", [*(exp.Join(this=one, kind="CROSS") for one in others), *(node.args.get("joins") or ())] or None)
     node.replace(first)
     # On the optional side of an outer join, the conditions belong to that join.
     outer_join = find_outer_join(first)

@@ -36,7 +36,7 @@ from aurora_mysql.sql.statements.row_writer.postgresql_columns import list_condi
 from aurora_mysql.sql.type_rules.truth import is_true
 
 #: IGNORE turns these into warnings and skips the row (or, for conversions, stores the nearest value).
-IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1451, 1452, 1526, 1748, 3819))
+IGNORABLE = frozenset((1048, 1062, 1216, 1217, 1364, 1369, 1423, 1451, 1452, 1526, 1748, 3819))
 
 
 def is_ignorable(error: MySQLError) -> bool:
@@ -49,6 +49,8 @@ class TableWriter:
 
     #: False for a writer whose values PostgreSQL has already validated.
     checks_postgresql_types = True
+    #: The view ("database.name") through which the statement inserts, or ''.
+    view = ""
 
     def __init__(
         self, table: Table, plan_ctx: PlanContext, *, fires_triggers: bool = True, builds_rows: bool = True
@@ -163,10 +165,10 @@ class TableWriter:
             return 0
         if not self.is_required(column):
             return column.type.values[0] if column.type.name == "enum" and not column.nullable else None
-        error = mysql_error(1364, column.name)
+        error = mysql_error(1423, self.view) if self.view else mysql_error(1364, column.name)
         if ctx.settings.strict and not lenient:
             raise error
-        ctx.warn("Warning", 1364, error.message)
+        ctx.warn("Warning", error.errno, error.message)
         return None if column.nullable else get_implicit_value(column)
 
     def is_required(self, column: Column) -> bool:
@@ -204,7 +206,8 @@ class TableWriter:
 
     def add_view_check(self, view: str, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, the CHECK OPTION of `view` ("database.name")."""
-        self.checks.append((view, 1369, RowExpression(condition.copy(), self.table, plan_ctx)))
+        position = sum(errno == 1369 for _, errno, _ in self.checks)  # the views come before the table
+        self.checks.insert(position, (view, 1369, RowExpression(condition.copy(), self.table, plan_ctx)))
 
     def add_partition_check(self, condition: Node, plan_ctx: PlanContext) -> None:
         """Require every written row to satisfy `condition`, which selects the partitions that the statement names."""

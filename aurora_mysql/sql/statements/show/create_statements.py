@@ -44,7 +44,10 @@ def escape_expression(text: str) -> str:
 
 def _format_number_default(column: Column, text: str) -> str:
     """Format a numeric default. The catalog has all digits of a FLOAT, of which MySQL shows six."""
-    return my_fstr(float(text)) if column.type.name == "float" and column.type.scale is None else text
+    t = column.type
+    text = my_fstr(float(text)) if t.name == "float" and t.scale is None else text
+    width = (t.length or (12 if t.name == "float" else 22)) + (t.name == "decimal" and bool(t.scale))
+    return text.zfill(width) if t.zerofill else text
 
 
 def _format_binary_default(column: Column, value: bytes) -> str:
@@ -115,6 +118,8 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
         # The default of utf8mb4 is printed too, because MySQL 5.7 has another.
         if is_declared or t.collation != _default_collation(t.charset) or (differs and t.charset == "utf8mb4"):
             text += f" COLLATE {t.collation}"
+    if t.name in ("enum", "set") and t.charset is None and table.charset != "binary":
+        text += " CHARACTER SET binary COLLATE binary"
     if column.generated is not None:
         kind = "STORED" if column.generated_stored else "VIRTUAL"
         text += f" GENERATED ALWAYS AS ({expression_text(column.generated)}) {kind}"
@@ -205,7 +210,7 @@ def create_table_text(table: Table, zone: dt.tzinfo, *, auto_increment: int = 1,
     lines += [index_line(i, table) for i in table.indexes]
     lines += [foreign_key_line(f, table) for f in sorted(table.foreign_keys, key=lambda f: f.name.lower())]
     only_mysql = ""
-    for check in table.checks_by_name:
+    for check in table.checks if table.temporary else table.checks_by_name:
         enforced = "" if check.enforced else " /*!80016 NOT ENFORCED */"
         line = f"CONSTRAINT {backtick(check.name)} CHECK ({expression_text(check.expression)}){enforced}"
         if check in column_checks.values():
@@ -281,14 +286,13 @@ def _find_column_checks(table: Table) -> dict[str, Check]:
     return checks
 
 
-def create_view_text(view: View, definition: str, *, with_columns: bool) -> str:
+def create_view_text(view: View, definition: str, *, with_columns: bool, with_database: bool, is_ansi: bool) -> str:
     """Return SHOW CREATE VIEW's text. Set `with_columns` if `definition` does not imply the column names."""
     user, _, host = view.definer.rpartition("@")
     columns = f" ({','.join(map(backtick, view.columns))})" if with_columns and view.columns else ""
-    text = (
-        f"CREATE ALGORITHM={view.algorithm} DEFINER={backtick(user)}@{backtick(host)} SQL SECURITY {view.security} "
-        f"VIEW {backtick(view.name)}{columns} AS {definition}"
-    )
+    options = f"ALGORITHM={view.algorithm} DEFINER={backtick(user)}@{backtick(host)} SQL SECURITY {view.security} "
+    database = f"{backtick(view.database)}." if with_database else ""
+    text = f"CREATE {'' if is_ansi else options}VIEW {database}{backtick(view.name)}{columns} AS {definition}"
     return text + (f" WITH {view.check_option} CHECK OPTION" if view.check_option != "NONE" else "")
 
 

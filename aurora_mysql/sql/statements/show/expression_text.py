@@ -45,6 +45,7 @@ _CAST_TYPES = {
     "DATE": "date", "DATETIME": "datetime", "TIMESTAMP": "datetime", "TIME": "time", "JSON": "json", "DOUBLE": "double",
     "FLOAT": "float", "YEAR": "year",
 }  # fmt: skip
+_CLOCKS = ("now", "curtime", "sysdate", "utc_time", "utc_timestamp")
 _ESCAPES = str.maketrans({"\\": "\\\\", "'": "\\'", "\0": "\\0", "\n": "\\n", "\r": "\\r", "\x1a": "\\Z"})
 
 
@@ -53,6 +54,8 @@ class Printer:
 
     #: The character set that precedes each string literal, or ''.
     introducer = "_utf8mb4"
+    #: MySQL prints the default type of JSON_VALUE, but a table with that clause would not load into MariaDB.
+    default_returning = ""
 
     def column(self, node: exp.Column) -> str:
         if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
@@ -70,8 +73,23 @@ class Printer:
         if printer := _PRINTERS.get(type(node)):
             return printer(self, node)
         if word := _OPERATORS.get(type(node)):
+            if isinstance(node.expression, exp.All | exp.Any):
+                word = f"{word} {node.expression.key}"
+                word = {"= any": "in", "<> all": "not in"}.get(word, word)
+                return f"{self.expr(node.this)} {word} ({self.query(node.expression.this)})"
+            if isinstance(node.this, exp.Interval):
+                return f"({self.expr(node.expression)} {word} {self.expr(node.this)})"
             return f"({self.expr(node.this)} {word} {self.expr(node.expression)})"
         raise Unprintable
+
+    def filter(self, node: exp.Expression) -> str:
+        """Format the condition of WHERE, ON or HAVING, in which NULL has the effect of false."""
+        node = _unwrap(node)
+        if isinstance(node, exp.And):
+            return "(" + " and ".join(map(self.filter, _flatten(node, exp.And))) + ")"
+        if isinstance(node, exp.Not) and _tests_subquery(node.this):
+            return f"{self.expr(_unwrap(node.this))} is false"
+        return _condition(self, node)
 
     def list(self, nodes: Sequence[exp.Expression]) -> str:
         return ",".join(map(self.expr, nodes))
@@ -113,6 +131,28 @@ def _unwrap(node: exp.Expression) -> exp.Expression:
     return node
 
 
+def _tests_subquery(node: exp.Expression) -> bool:
+    node = _unwrap(node)
+    return isinstance(node, exp.Exists) or (isinstance(node, exp.In) and node.args.get("query") is not None)
+
+
+def _paren(p: Printer, node: exp.Paren) -> str:
+    """Format the content. A comparison with a subquery has no parentheses of its own, which an operator may need."""
+    inner = _unwrap(node.this.this) if isinstance(node.this, exp.Not) else node.this
+    is_open = inner.args.get("query") is not None or isinstance(inner.args.get("expression"), exp.All | exp.Any)
+    is_operand = isinstance(node.parent, exp.Binary | exp.Predicate | exp.Paren) and not isinstance(
+        node.parent, exp.Connector
+    )
+    return f"({p.expr(node.this)})" if is_open and is_operand else p.expr(node.this)
+
+
+def _is(p: Printer, node: exp.Is, word: str = "is") -> str:
+    is_truth = isinstance(node.expression, exp.Boolean)
+    text = f"{_condition(p, node.this) if is_truth else p.expr(node.this)} {word} {_truth(node.expression)}"
+    is_filter = isinstance(node.parent, exp.Where | exp.Having | exp.Join | exp.And)
+    return text if is_truth and is_filter and _tests_subquery(node.this) else f"({text})"
+
+
 def _connector(p: Printer, node: exp.And | exp.Or) -> str:
     return "(" + f" {node.key} ".join(_condition(p, n) for n in _flatten(node, type(node))) + ")"
 
@@ -136,12 +176,14 @@ def _negation(p: Printer, node: exp.Expression) -> str:
     if isinstance(inner, exp.And | exp.Or):
         word = " or " if isinstance(inner, exp.And) else " and "
         return "(" + word.join(_negation(p, operand) for operand in _flatten(inner, type(inner))) + ")"
-    if type(inner) in _OPPOSITES:
+    if type(inner) in _OPPOSITES and not isinstance(inner.expression, exp.All | exp.Any):
         return f"({p.expr(inner.this)} {_OPPOSITES[type(inner)]} {p.expr(inner.expression)})"
     if isinstance(inner, exp.Is):
-        return f"({p.expr(inner.this)} is not {_truth(inner.expression)})"
+        return _is(p, inner, "is not")
     if isinstance(inner, exp.In) and inner.args.get("query") is None:
         return _in_list(p, inner, "<>", "not in")
+    if isinstance(inner, exp.In):
+        return f"{p.expr(inner.this)} not in {p.expr(inner.args['query'])}"
     if isinstance(inner, exp.Between):
         return _between(p, inner, "not between")
     return f"(not({p.expr(inner)}))"
@@ -207,7 +249,9 @@ def _cast(p: Printer, node: exp.Cast) -> str:
         raise Unprintable
     if name == "decimal" and "," not in size:
         size = f"({sizes or 10},0)"
-    return f"cast({inner} as {name}{size})"
+    elif name == "float" and sizes.isdigit():
+        name, size = "double" if int(sizes) > 24 else name, ""
+    return f"cast({inner} as {name}{'' if sizes == '0' else size})"
 
 
 def _case(p: Printer, node: exp.Case) -> str:
@@ -255,16 +299,18 @@ def _call(p: Printer, node: exp.Anonymous) -> str:
     if name == "isnull" and len(arguments) == 1:
         return f"({p.expr(arguments[0])} is null)"
     name = printed_name(name) if is_builtin(name) else backtick(node.name)
-    return f"{name}({p.list(arguments)})"
+    text = p.list(arguments)
+    return f"{name}({'' if text == '0' and name in _CLOCKS else text})"
 
 
 def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *clauses: exp.Expression) -> str:
-    # MySQL also prints the default type, char(512). A dump with that clause would not load into MariaDB.
     text = f"json_value({p.expr(document)}, {p.expr(path)}"
     if clauses and isinstance(clauses[0], exp.Cast):
         cast = p.expr(clauses[0]).removeprefix("cast(NULL as ").removesuffix(")")
         returning = cast.removesuffix(" charset utf8mb4").replace(",", ", ").replace(" charset ", " character set ")
         text += f" returning {returning}"
+    else:
+        text += p.default_returning
     for action, event in zip(clauses[1:], ("empty", "error"), strict=False):
         if isinstance(action, exp.Var):
             text += f" error on {event}"
@@ -295,10 +341,12 @@ def _group_concat(p: Printer, node: exp.GroupConcat) -> str:
     return f"group_concat({p.expr(inner)}{order} separator {divider})"
 
 
-def _window(p: Printer, node: exp.Window) -> str:
-    if node.args.get("alias") is not None:
-        raise Unprintable
-    text = ""
+def window_text(p: Printer, node: exp.Window) -> str:
+    """Format what follows OVER, or AS in a WINDOW clause."""
+    base = node.args.get("alias")
+    if base is not None and "partition_by" not in node.args:
+        return backtick(base.name)
+    text = "" if base is None else f"{backtick(base.name)} "
     partition = node.args.get("partition_by") or []
     if partition:
         text += f"PARTITION BY {p.list(partition)} "
@@ -308,18 +356,23 @@ def _window(p: Printer, node: exp.Window) -> str:
     spec = node.args.get("spec")
     if spec is not None:
         text += f"{str(spec.args['kind']).upper()} "
-        bounds = [_bound(p, spec, "start"), _bound(p, spec, "end")]
-        text += f"BETWEEN {bounds[0]} AND {bounds[1]}" if bounds[1] else bounds[0]
+        text += f"BETWEEN {_bound(p, spec, 'start')} AND {_bound(p, spec, 'end')}"
+    return f"({text}) "
+
+
+def _window(p: Printer, node: exp.Window) -> str:
     inner = node.this
     call = f"{inner.name.lower()}({p.list(inner.expressions)})" if isinstance(inner, exp.Anonymous) else p.expr(inner)
-    return f"{call} OVER ({text})"
+    return f"{call} OVER {window_text(p, node)}"
 
 
 def _bound(p: Printer, spec: exp.Expression, side: str) -> str:
     value = spec.args.get(side)
     if value is None:
-        return ""
+        return "CURRENT ROW"
     text = p.expr(value) if isinstance(value, exp.Expression) else str(value).upper()
+    if isinstance(value, exp.Interval):
+        text = f"INTERVAL{text.removeprefix('interval')} "
     return f"{text} {str(spec.args.get(f'{side}_side') or '').upper()}".strip()
 
 
@@ -364,20 +417,20 @@ def _qualified_call(p: Printer, node: exp.Dot) -> str:
 
 
 _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
-    exp.Paren: lambda p, n: p.expr(n.this),
+    exp.Paren: _paren,
     exp.Alias: lambda p, n: p.expr(n.this),
     exp.Column: lambda p, n: p.column(n),
     exp.Literal: _literal,
     exp.Null: lambda p, n: "NULL",
     exp.Boolean: lambda p, n: "true" if n.this else "false",
-    exp.HexString: lambda p, n: f"0x{n.this}" if n.this else "X''",
-    exp.BitString: lambda p, n: f"0b{n.this}" if n.this else "b''",
+    exp.HexString: lambda p, n: f"0x{n.this.lower()}" if n.this else "X''",
+    exp.BitString: lambda p, n: f"0x{int(n.this, 2).to_bytes((len(n.this) + 7) // 8).hex()}" if n.this else "b''",
     exp.Introducer: _introduced,
     exp.And: _connector,
     exp.Or: _connector,
     exp.Not: lambda p, n: _negation(p, n.this),
     exp.Xor: lambda p, n: f"({_condition(p, n.this)} xor {_condition(p, n.expression)})",
-    exp.Is: lambda p, n: f"({p.expr(n.this)} is {_truth(n.expression)})",
+    exp.Is: _is,
     exp.Between: _between,
     exp.In: _in,
     exp.Like: _like,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
@@ -18,6 +19,7 @@ from aurora_mysql.sql.parse.bare_calls import strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick, type_text
 from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.statements.admin.accounts import parse_account
 from aurora_mysql.sql.statements.show.accounts import format_account_options
 from aurora_mysql.sql.statements.show.create_statements import (
@@ -145,7 +147,7 @@ def resolve_table(
         MySQLError: 1046; 1142 without the privilege, whether or not the object exists; 1049, 1146.
     """
     temporary = plan_ctx.ctx.temporary.tables.get((name[0] or plan_ctx.database, name[1]))
-    if temporary is not None:
+    if temporary is not None and show_create != "VIEW":
         return temporary
     catalog = plan_ctx.engine.catalog
     database = name[0] or plan_ctx.database
@@ -307,8 +309,12 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
         def rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
             counter = services.engine.auto_increment.peek(table)
+            implied = {"ROW_FORMAT": "DYNAMIC"} if ctx.get_variable("show_create_table_verbosity") else {}
             ddl = create_table_text(
-                table, ctx.settings.tzinfo, auto_increment=counter, for_mariadb=is_mariadb_dump(ctx)
+                replace(table, options={**implied, **table.options}),
+                ctx.settings.tzinfo,
+                auto_increment=counter,
+                for_mariadb=is_mariadb_dump(ctx),
             )
             return [(table.name, _quote_for_session(ddl, ctx))]
 
@@ -326,8 +332,11 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 if is_mariadb_dump(ctx)
                 else view_text(view, ctx, services, qualified=False)
             )
-            ddl = _quote_for_session(create_view_text(view, definition, with_columns=not named), ctx)
-            return [(view.name, ddl, view.charset, view.collation)]
+            is_elsewhere, is_ansi = view.database != ctx.database, SqlMode.ANSI in ctx.settings.sql_mode
+            ddl = create_view_text(
+                view, definition, with_columns=not named, with_database=is_elsewhere, is_ansi=is_ansi
+            )
+            return [(view.name, _quote_for_session(ddl, ctx), view.charset, view.collation)]
 
         return ShowPlan(plan_ctx.services, columns, view_row)
     lines = ",\n".join(f"  {backtick(c.name)} {type_text(c.type)}" for c in resolved)

@@ -18,24 +18,26 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
-from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable
+from aurora_mysql.sql.statements.ddl.views import is_valid_column_name
+from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable, window_text
+from aurora_mysql.sql.statements.show.json_table_text import json_table_text
 from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 
 
 def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:
     """Return the formatted definition, and whether its column names match the view's (so no column list is needed).
 
-    `qualified` prefixes tables with their databases, as information_schema does. An invalid view is shown as written.
+    `qualified` also names the current database, as information_schema does. An invalid view is shown as written.
     """
     names = ResolvedNames()
     try:
         tree = parse_stored_view(view.definition)
-        column_names = [c.name for c in describe_query(tree, _make_context(view, ctx, services), names=names)]
-        cross_database = any(t.db and t.db != view.database for t in tree.find_all(exp.Table))
-        text = _Printer(names, view.database, qualified or cross_database).query(tree)
+        describe_query(tree, _make_context(view, ctx, services), names=names)
+        printer = _Printer(names, view, "" if qualified else ctx.database)
+        text = printer.query(tree)
     except (MySQLError, Unprintable):
         return strip_view_mark(view.definition), False
-    return text, list(view.columns) == column_names
+    return text, list(view.columns) == printer.aliases[: len(view.columns)]
 
 
 def view_columns(view: View, ctx: SessionContext, services: InstanceServices) -> list[Column]:
@@ -67,14 +69,19 @@ def view_columns(view: View, ctx: SessionContext, services: InstanceServices) ->
 
 def _make_context(view: View, ctx: SessionContext, services: InstanceServices) -> PlanContext:
     engine, needs = services.engine, RequiredPrivileges()
-    return PlanContext(engine.catalog, view.database, ctx, engine, services, view.definition, needs=needs)
+    return PlanContext(
+        engine.catalog, view.database, ctx, engine, services, view.definition, needs=needs, defines_view=True
+    )
 
 
 class _Printer(Printer):
     introducer = ""
+    default_returning = " returning char(512)"
 
-    def __init__(self, names: ResolvedNames, database: str, qualified: bool) -> None:
-        self.names, self.database, self.qualified = names, database, qualified
+    def __init__(self, names: ResolvedNames, view: View, omitted_database: str) -> None:
+        self.names, self.view, self.omitted_database = names, view, omitted_database
+        #: The printed aliases of the outermost SELECTs.
+        self.aliases: list[str] = []
         #: Names of the CTEs in scope.
         self.cte_names: list[str] = []
 
@@ -89,7 +96,12 @@ class _Printer(Printer):
             if isinstance(node, exp.SetOperation):
                 return prefix + self._set_operation(node)
             if isinstance(node, exp.Subquery | exp.Paren) and not node.args.get("alias"):
-                return f"{prefix}({self.query(node.this)}){self._order_and_limit(node, {})}"
+                text, suffix = self.query(node.this), self._order_and_limit(node, {})
+                is_plain = isinstance(node.this, exp.Select) and not any(
+                    map(node.this.args.get, ("order", "limit", "with_"))
+                )
+                is_alone = not (prefix or suffix or isinstance(node.parent, exp.SetOperation | exp.Subquery))
+                return prefix + text if is_alone or (is_plain and not suffix) else f"{prefix}({text}){suffix}"
         finally:
             del self.cte_names[outer_count:]
         raise Unprintable
@@ -110,46 +122,61 @@ class _Printer(Printer):
         return f"with {'recursive ' if recursive else ''}{','.join(ctes)} "
 
     def _set_operation(self, node: exp.SetOperation) -> str:
-        right = self.query(node.expression)
+        left, right = self.query(node.this), self.query(node.expression)
         if isinstance(node.expression, exp.SetOperation):
             right = f"({right})"
-        text = f"{self.query(node.this)} {node.key}{'' if node.args.get('distinct') else ' all'} {right}"
+        text = f"{left} {node.key}{'' if node.args.get('distinct') else ' all'} {right}"
         return text + self._order_and_limit(node, {})
 
     def _select(self, node: exp.Select) -> str:
-        for part in ("hint", "windows", "locks", "operation_modifiers", "into", "kind"):
+        for part in ("hint", "locks", "operation_modifiers", "into", "kind"):
             if node.args.get(part):
                 raise Unprintable
         entries = self.names.entries.get(id(node))
         if entries is None:
             raise Unprintable
         items: dict[str, str] = {}
-        select_list = []
+        select_list, owner = [], _find_owner(node)
         for item, name, column in entries:
             text = self.qualified_column(column) if column is not None else self.expr(item)
             items.setdefault(name.lower(), text)
+            if owner is None:
+                name = self._choose_alias(name, is_written=column is not None or _has_alias(node, name))
             # MySQL omits implicit aliases in the subquery of an expression.
-            named = (
-                not isinstance(node.parent, exp.Subquery | exp.Exists)
-                or _is_derived_table(node)
-                or _has_alias(node, name)
-            )
+            named = owner is None or isinstance(owner, exp.CTE | exp.Subquery | exp.Lateral) or _has_alias(node, name)
             select_list.append(f"{text} AS {backtick(name)}" if named else text)
         text = f"select {'distinct ' if node.args.get('distinct') is not None else ''}{','.join(select_list)}"
         source = node.args.get("from_")
-        if source is not None:
+        if source is not None and _is_dual(source.this):
+            text += " from DUAL " if node.args.get("where") else ""
+        elif source is not None:
             text += f" from {self._append_joins(self._factor(source.this), node.args.get('joins') or [])}"
         where = node.args.get("where")
         if where is not None:
-            text += f" where {self.expr(where.this)}"
+            text += f" where {self.filter(where.this)}"
         group = node.args.get("group")
         if group is not None:
             text += f" group by {','.join(self._sort_term(e, select_list) for e in group.expressions)}"
             text += " with rollup" if group.args.get("rollup") else ""
         having = node.args.get("having")
         if having is not None:
-            text += f" having {self.expr(having.this)}"
+            text += f" having {self.filter(having.this)}"
+        if windows := node.args.get("windows"):
+            text += " window " + ", ".join(f"{backtick(one.name)} AS {window_text(self, one)}" for one in windows)
         return text + self._order_and_limit(node, items, select_list)
+
+    def _choose_alias(self, name: str, *, is_written: bool) -> str:
+        """Return the alias of the next outermost item, which is generated if its text can't name a column."""
+        position, columns = len(self.aliases), self.view.columns
+        if not is_written and position < len(columns) and columns[position].startswith("Name_exp_"):
+            name = columns[position]
+        elif not is_written and not is_valid_column_name(name):
+            name = f"Name_exp_{position + 1}"
+        self.aliases.append(name)
+        return name
+
+    def _qualifier(self, database: str) -> str:
+        return "" if database == self.omitted_database else f"{backtick(database)}."
 
     def _order_and_limit(self, node: exp.Expression, items: dict[str, str], select_list: Sequence[str] = ()) -> str:
         """Format the ORDER BY and LIMIT clauses."""
@@ -183,7 +210,7 @@ class _Printer(Printer):
         if isinstance(node, exp.Literal) and not node.is_string and node.this.isdigit():
             position = int(node.this)
             if 0 < position <= len(select_list):
-                return select_list[position - 1].rpartition(" AS `")[0]
+                return select_list[position - 1].rsplit(" AS `", 1)[0]
             return str(position)
         return self.expr(node)
 
@@ -204,7 +231,7 @@ class _Printer(Printer):
                 equal = [f"({self.qualified_column(a)} = {self.qualified_column(b)})" for a, b in pairs]
                 text += f" on({equal[0] if len(equal) == 1 else '(' + ' and '.join(equal) + ')'})"
             elif on is not None:
-                text += f" on({self.expr(on)})"
+                text += f" on({self.filter(on)})"
             text = f"({text})"
         return text
 
@@ -213,10 +240,13 @@ class _Printer(Printer):
         alias = node.args.get("alias")
         if isinstance(node, exp.Table) and isinstance(node.this, exp.Identifier):
             is_cte = not node.db and node.name.lower() in self.cte_names
-            database = f"{backtick(node.db or self.database)}." if self.qualified and not is_cte else ""
+            database = "" if is_cte else self._qualifier(node.db or self.view.database)
             text = f"{database}{backtick(node.name)}"
             if alias is not None and alias.name != node.name:
                 text += f" {backtick(alias.name)}"
+            text += "".join(map(_hint_text, node.args.get("hints") or ()))
+        elif isinstance(node.this, exp.JSONTable) and alias is not None:
+            text = f"{json_table_text(self, node.this)} {self._alias(alias)}"
         elif isinstance(node, exp.Lateral) and alias is not None:
             text = f"lateral ({self.query(node.this.this)}) {self._alias(alias)}"
         elif isinstance(node, exp.Subquery) and alias is not None:
@@ -241,7 +271,7 @@ class _Printer(Printer):
         table = relation.table
         text = f"{backtick(relation.alias)}.{backtick(column.name)}"
         unaliased = table is not None and relation.alias == table.name
-        return f"{backtick(relation.database)}.{text}" if self.qualified and unaliased else text
+        return self._qualifier(relation.database) + text if unaliased else text
 
     def column(self, node: exp.Column) -> str:
         owner = self.names.columns.get(id(node))
@@ -252,8 +282,23 @@ class _Printer(Printer):
         return self._order(order, {})
 
 
-def _is_derived_table(node: exp.Select) -> bool:
-    return isinstance(node.parent, exp.Subquery) and isinstance(node.parent.parent, exp.From | exp.Join | exp.Lateral)
+def _find_owner(node: exp.Select) -> exp.Expr | None:
+    """Return the derived table, CTE or expression that has the result of `node`, or None if the view has it."""
+    owner = node.parent
+    while isinstance(owner, exp.Subquery | exp.SetOperation) and not owner.alias:
+        owner = owner.parent
+    return owner
+
+
+def _is_dual(node: exp.Expression) -> bool:
+    return isinstance(node, exp.Table) and node.name.lower() == "dual" and not (node.db or node.this.quoted)
+
+
+def _hint_text(hint: exp.Expression) -> str:
+    """Format an index hint as one hint for each of its indexes."""
+    target = f" FOR {hint.args['target']}" if hint.args.get("target") else ""
+    names = ["PRIMARY" if one.name.upper() == "PRIMARY" else backtick(one.name) for one in hint.expressions]
+    return "".join(f" {hint.this} INDEX{target} ({name})" for name in names or [""])
 
 
 def _has_alias(node: exp.Select, name: str) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.catalog.model import Catalog, Table, View
+from aurora_mysql.catalog.model import Catalog, CatalogDelta, Table, View
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.locks.manager import LockOwner, Resource
@@ -169,6 +169,30 @@ def _related_tables(catalog: Catalog, table: Table) -> list[tuple[str, str]]:
     parents = [(fk.ref_database, fk.ref_table) for fk in table.foreign_keys]
     children = catalog.referencing.get((table.database, table.name), ())
     return parents + [(child.database, child.name) for child, _ in children]
+
+
+def follow_schema_change(engine: Engine, ctx: SessionContext, before: Catalog, delta: CatalogDelta) -> None:
+    """Move the session's locks to the new names and ids of its tables. Dropping the last one ends LOCK TABLES."""
+    owner, replaced = session_owner(engine, ctx), before.list_replaced(delta)
+    modes = {table.id: mode for table in replaced if (mode := ctx.table_locks.get((table.database, table.name)))}
+    retired = [table_id for table_id in modes if table_id not in engine.catalog.tables_by_id]
+    locks = {name: mode for name, mode in ctx.table_locks.items() if name not in delta.tables}
+    for table in delta.defined_tables:
+        if table.id in modes:
+            locks[table.database, table.name] = modes[table.id]
+        elif retired and table.id >= before.next_table_id:
+            is_locked = engine.locks.try_acquire(owner, ("m", table.id), "X")
+            locks[table.database, table.name] = "WRITE" if is_locked else "RELATED"
+    if set(locks.values()) <= {"RELATED"}:
+        unlock_tables(engine, ctx)
+        return
+    for table_id in retired:
+        engine.locks.release(owner, ("m", table_id))
+    for table in delta.defined_tables:
+        if locks.get((table.database, table.name)) == "WRITE":
+            locks = dict.fromkeys(_related_tables(engine.catalog, table), "RELATED") | locks
+    ctx.table_locks.clear()
+    ctx.table_locks.update(locks)
 
 
 def unlock_tables(engine: Engine, ctx: SessionContext) -> None:

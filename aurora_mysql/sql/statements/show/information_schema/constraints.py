@@ -9,6 +9,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.statements.ddl.foreign_keys import find_parent_index
 from aurora_mysql.sql.statements.show.create_statements import escape_expression
 from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.statements.show.information_schema.objects import visible_tables
@@ -27,10 +28,9 @@ def _key_column_usage(
         keys += [(fk.name, fk.columns, fk) for fk in t.foreign_keys]
         for key, columns, fk in keys:
             for n, column in enumerate(columns, 1):
-                if column_privileges(column):
-                    name = None if column.startswith(FUNCTIONAL_PREFIX) else column
+                if column_privileges(column) and not column.startswith(FUNCTIONAL_PREFIX):
                     parent = (None,) * 4 if fk is None else (n, fk.ref_database, fk.ref_table, fk.ref_columns[n - 1])
-                    rows.append(("def", t.database, key, "def", t.database, t.name, name, n, *parent))
+                    rows.append(("def", t.database, key, "def", t.database, t.name, column, n, *parent))
     return rows
 
 
@@ -56,15 +56,8 @@ def _referential_constraints(
     for t in visible_tables(ctx, services, name_filter):
         for fk in t.foreign_keys:
             parent = catalog.table(fk.ref_database, fk.ref_table)
-            referenced = [c.lower() for c in fk.ref_columns]
-            key = next(
-                (
-                    i.name
-                    for i in (parent.indexes if parent is not None else ())
-                    if i.unique and [c.lower() for c in i.columns] == referenced
-                ),
-                None,
-            )
+            index = None if parent is None else find_parent_index(parent, fk.ref_columns)
+            key = None if index is None else index.name
             rows.append(
                 ("def", t.database, fk.name, "def", fk.ref_database, key, "NONE", fk.on_update, fk.on_delete, t.name,
                  fk.ref_table)

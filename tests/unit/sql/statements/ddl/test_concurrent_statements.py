@@ -245,3 +245,12 @@ def test_stored_tables_without_a_database_are_reported_and_can_be_dropped(s):
     s.store(CatalogDelta(databases={s.name: None}))
     s.run(f"DROP DATABASE {s.name}")
     assert s.list_objects() == [] and s.run(f"CREATE DATABASE {s.name}", "SHOW WARNINGS") == []
+
+
+@pytest.mark.parametrize("change", ["ALTER TABLE a ADD n INT", "TRUNCATE a"])
+def test_a_write_lock_outlasts_a_schema_change(s, change):
+    s.run("LOCK TABLES a WRITE", change)
+    insert = s.start("INSERT INTO a (id) VALUES (1)")
+    assert not insert.done()
+    s.run("UNLOCK TABLES")
+    assert insert.result() == 0

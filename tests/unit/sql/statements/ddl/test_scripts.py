@@ -104,7 +104,7 @@ SCRIPTS: dict[str, Script] = {
         (
             "SELECT COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE CONSTRAINT_NAME = 'u' "
             "ORDER BY ORDINAL_POSITION",
-            [("pid",), (None,)],
+            [("pid",)],
         ),
         ("DROP INDEX u ON c", 0),
         ("CREATE INDEX other ON c (pid)", 0),

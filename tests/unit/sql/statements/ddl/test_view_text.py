@@ -69,8 +69,8 @@ SHOW_CREATE_CASES = [
     (
         "SELECT ROW_NUMBER() OVER (PARTITION BY x ORDER BY id DESC) r, SUM(x) OVER (ORDER BY id ROWS BETWEEN 1 "
         "PRECEDING AND CURRENT ROW) q FROM a",
-        "select row_number() OVER (PARTITION BY `a`.`x` ORDER BY `a`.`id` desc ) AS `r`,sum(`a`.`x`) OVER (ORDER BY "
-        "`a`.`id` ROWS BETWEEN 1 PRECEDING AND CURRENT ROW) AS `q` from `a`",
+        "select row_number() OVER (PARTITION BY `a`.`x` ORDER BY `a`.`id` desc )  AS `r`,sum(`a`.`x`) OVER (ORDER BY "
+        "`a`.`id` ROWS BETWEEN 1 PRECEDING AND CURRENT ROW)  AS `q` from `a`",
     ),
     (
         "WITH RECURSIVE q(n) AS (SELECT 1 UNION ALL SELECT n+1 FROM q WHERE n<5) SELECT n FROM q",
@@ -94,7 +94,7 @@ SHOW_CREATE_CASES = [
     ),
     (
         "SELECT a.id FROM e.a, d.b",
-        "select `e`.`a`.`id` AS `id` from (`e`.`a` join `d`.`b`)",
+        "select `e`.`a`.`id` AS `id` from (`e`.`a` join `b`)",
     ),
 ]
 

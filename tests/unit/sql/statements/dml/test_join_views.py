@@ -62,7 +62,8 @@ SCRIPTS: dict[str, Script] = {
         ("CREATE VIEW summed AS SELECT maker, SUM(price) AS s FROM v GROUP BY maker", 0),
         ("UPDATE summed SET maker = 'x'", "1288"),
         ("CREATE VIEW joined_sum AS SELECT v.id, s.s FROM v JOIN summed s ON s.maker = v.maker", 0),
-        ("UPDATE joined_sum SET id = 1", "1288"),
+        ("UPDATE joined_sum SET id = 1", "1062"),
+        ("UPDATE joined_sum SET s = 1", "1288"),
     ],
     "with check option": [
         (

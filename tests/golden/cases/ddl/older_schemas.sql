@@ -1,0 +1,43 @@
+-- Definitions that only strict mode rejects, keys that end with the primary key, and schema changes under LOCK TABLES.
+SET sql_mode = '';
+CREATE TABLE memo (body VARCHAR(30000), raw VARBINARY(66000), title VARCHAR(900), KEY (title));
+ALTER TABLE memo ADD (mood ENUM('ok', 'low', 'ok'), tags SET('a', 'b', 'a'), KEY (mood)), ADD note VARCHAR(17000);
+SHOW CREATE TABLE memo;
+INSERT INTO memo (mood, tags) VALUES ('ok', 'a,b'), ('low', 'a');
+SELECT mood, mood = 1 first, tags, tags = 3 all_set FROM memo ORDER BY mood;
+CREATE TABLE slug (title VARCHAR(900), UNIQUE (title));
+SET sql_mode = DEFAULT;
+CREATE TABLE essay (body VARCHAR(30000));
+CREATE TABLE wine (CHECK (made > price), made YEAR SIGNED, price INT CHECK (price < b'100000001'), code CHAR(2) BYTE);
+SET show_create_table_verbosity = ON;
+SHOW CREATE TABLE wine;
+SET show_create_table_verbosity = OFF;
+-- each part: (price, made) | (SELECT 7) | JSON_ARRAY(price)
+CREATE INDEX odd ON wine (({part}));
+-- end
+CREATE INDEX twice ON wine ((price * 2));
+ALTER TABLE wine RENAME INDEX twice TO doubled;
+CREATE INDEX twice ON wine ((price + price));
+CREATE TABLE team (id INT PRIMARY KEY, org INT, KEY by_org (org));
+CREATE TABLE player (id INT PRIMARY KEY, org INT, team INT);
+INSERT INTO team VALUES (1, 10), (2, 10), (3, 20);
+INSERT INTO player VALUES (1, 10, 1), (2, 10, 2);
+LOCK TABLES player WRITE, team READ;
+ALTER TABLE player ADD CONSTRAINT plays FOREIGN KEY (org, team) REFERENCES team (org, id) ON DELETE CASCADE;
+LOCK TABLES player WRITE;
+ALTER TABLE player ADD age INT;
+UNLOCK TABLES;
+INSERT INTO player VALUES (3, 20, 3, 30);
+INSERT INTO player VALUES (4, 20, 1, 30);
+DELETE FROM team WHERE id = 1;
+SELECT id FROM player ORDER BY id;
+ALTER TABLE team DROP KEY by_org;
+ALTER TABLE memo DROP mood, DROP tags;
+LOCK TABLES memo WRITE, wine WRITE;
+ALTER TABLE memo ADD seen INT, RENAME letter;
+RENAME TABLE letter TO card;
+SELECT COUNT(*) FROM card;
+DROP TABLE card;
+SELECT COUNT(*) FROM team;
+DROP TABLE wine;
+SELECT COUNT(*) FROM team;
