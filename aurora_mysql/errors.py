@@ -571,6 +571,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3109: ("HY000", "Generated column '%s' cannot refer to auto-increment column."),
     3118: ("HY000", "Access denied for user '%s'@'%s'. Account is locked."),
     3140: ("22032", "Invalid JSON text: \"%s\" at position %d in value for column '%s'."),
+    3144: ("22032", "Cannot create a JSON value from a string with CHARACTER SET '%s'."),
     3146: (
         "22032",
         "Invalid data type for JSON data in argument %s to function %s; a JSON string or JSON type is required.",
@@ -633,6 +634,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3666: ("2203F", "Can't store an array or an object in the scalar JSON_TABLE column '%s'"),
     3667: ("42000", "Every table function must have an alias"),
     3602: ("HY000", "Argument #%d of GROUPING function is not in GROUP BY"),
+    3669: ("22003", "Value is out of range for JSON_TABLE's column '%s'"),
     3668: ("HY000", "INNER or LEFT JOIN must be used for LATERAL references made by '%s'"),
     3676: ("HY000", 'Could not parse argument to digest function: "%s".'),
     3684: ("HY000", "The result string is larger than the result buffer."),

@@ -9,11 +9,15 @@ from typing import Any, Literal
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bound_tree.effects import RowCall, SessionCall, SystemTableUse
 from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.type_rules.typed import Typed
+from aurora_mysql.util.recursion_limit import stack_overrun_error
+
+_MAX_WARNINGS, _MAX_REPETITIONS = 64, 10_000
 
 
 @dataclass
@@ -62,10 +66,23 @@ class BindContext:
 
     def __post_init__(self) -> None:
         self.settings = self.plan_ctx.settings
+        self._repetitions = 0
 
     def use(self, table: Table) -> None:
         if all(t.id != table.id for t in self.tables):
             self.tables.append(table)
+
+    def warn_extension(self, error: MySQLError) -> None:
+        """Make each execution warn with the `error` that MySQL raises for a form that runs here."""
+        warnings, warning = self.plan_ctx.hint_warnings, (error.errno, error.message)
+        if warning not in warnings and len(warnings) < _MAX_WARNINGS:
+            self.plan_ctx.hint_warnings = (*warnings, warning)
+
+    def check_repetitions(self) -> None:
+        """Count a syntax node that is bound again. Raises 1436 for too many, because nesting multiplies them."""
+        self._repetitions += 1
+        if self._repetitions > _MAX_REPETITIONS:
+            raise stack_overrun_error()
 
     def pin_literals(self, node: exp.Expression) -> None:
         self.plan_ctx.pin_literals(node)

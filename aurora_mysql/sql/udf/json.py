@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import struct
 from decimal import Decimal
 from typing import Any
@@ -56,6 +57,25 @@ def json_quote(text: str) -> str:
 @udf("my_json_normal", ["VARCHAR"], "VARCHAR")
 def json_normal(text: str) -> str:
     return dump_json(parse_argument(text, 1, "cast_as_json"))
+
+
+_STRING_OR_NUMBER = re.compile(rf'"(?:[^"\\]++|\\.)*+"|(?:{TAG_UNIT})?(-?\d[-+.\deE]*+)')
+
+
+@udf("my_json_key", ["VARCHAR"], "VARCHAR")
+def json_key(document: str) -> str:
+    """Rewrite a normalized document so that equal numbers have the same text: 10, 10.0 and 1e1 all become 10."""
+    return _STRING_OR_NUMBER.sub(lambda match: _spell_number(match[1]) if match[1] else match[0], document)
+
+
+def _spell_number(token: str) -> str:
+    text = format(Decimal(token) or Decimal(0), "f")
+    return text.rstrip("0").removesuffix(".") if "." in text else text
+
+
+@udf("my_json_join_key", ["VARCHAR"], "BLOB")
+def json_join_key(document: str) -> bytes:
+    return json_key(dump_json(loads(document))).encode(errors="surrogatepass")
 
 
 @udf("my_json_order", ["VARCHAR"], "BLOB")

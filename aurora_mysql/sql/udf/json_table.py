@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import math
 import re
@@ -10,7 +11,7 @@ from decimal import ROUND_HALF_UP, Decimal, InvalidOperation, localcontext
 from typing import Any
 
 from aurora_mysql.catalog.values.json_format import dump_json
-from aurora_mysql.catalog.values.json_tags import strip_tags
+from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString, strip_tags
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.json import loads, parse_argument
 from aurora_mysql.sql.udf.json_path import find
@@ -24,6 +25,10 @@ _RANGES = {"int": (-(2**63), 2**63 - 1), "uint": (0, 2**64 - 1)}
 
 class _InvalidValue(Exception):
     """The value can't be stored in the column."""
+
+
+class _OutOfRange(_InvalidValue):
+    """The value is a number that is too large for the column."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +73,7 @@ def json_table(document: str, specification: str) -> list[list[str | None]]:
     """Return the rows, with each value as a string that DuckDB can cast to the column's type.
 
     Raises:
-        MySQLError: 3141 for an invalid document; 3665, 3666 and 3156 for ERROR ON EMPTY and ERROR ON ERROR.
+        MySQLError: 3141 for an invalid document; 3665, 3666, 3669 and 3156 for ERROR ON EMPTY and ERROR ON ERROR.
     """
     path, columns = _specification(specification)
     items = find(parse_argument(document, 1, "json_table"), path)
@@ -109,11 +114,11 @@ def _value(item: Any, column: TableColumn) -> str | None:
         if len(matches) > 1 and column.kind != "json":
             raise _InvalidValue
         return _convert(matches if len(matches) > 1 else matches[0], column)
-    except _InvalidValue:
+    except _InvalidValue as problem:
         if column.on_error == "error":
             if isinstance(matches[0], dict | list) or len(matches) > 1:
                 raise mysql_error(3666, column.name) from None
-            raise mysql_error(3156, column.name) from None
+            raise mysql_error(3669 if isinstance(problem, _OutOfRange) else 3156, column.name) from None
         return None if column.on_error == "null" else _default(column, column.on_error[1])
 
 
@@ -141,6 +146,9 @@ def _convert(value: Any, column: TableColumn) -> str | None:
         return repr(number)
     text = {True: "true", False: "false"}[value] if isinstance(value, bool) else value
     text = str(text) if isinstance(text, str) else strip_tags(dump_json(text))
+    is_blob = isinstance(value, TaggedString) and value.tag is JsonTag.BLOB
+    if is_blob or column.kind in ("binary", "varbinary"):
+        return _convert_bytes(base64.b64decode(text.rpartition(":")[2]) if is_blob else text.encode(), column)
     if column.kind in ("date", "datetime"):
         parsed, _ = read_datetime(text, zone(column.time_zone))
         if parsed is None:
@@ -154,6 +162,18 @@ def _convert(value: Any, column: TableColumn) -> str | None:
     if column.length and text[column.length :].strip(" "):
         raise _InvalidValue
     return text[: column.length or None]
+
+
+def _convert_bytes(data: bytes, column: TableColumn) -> str | None:
+    """Convert bytes for a column, in hexadecimal for a binary one."""
+    if column.kind not in ("binary", "varbinary"):
+        try:
+            return _convert(data.decode(), column)
+        except UnicodeDecodeError:
+            raise _InvalidValue from None
+    if column.length and len(data) > column.length:
+        raise _InvalidValue
+    return data.ljust(column.length if column.kind == "binary" else 0, b"\0").hex()
 
 
 def _number(value: Any) -> Decimal:
@@ -172,7 +192,7 @@ def _integer(value: Any, column: TableColumn) -> str:
     low, high = _RANGES[column.kind]
     low, high = (low if column.low is None else column.low), (high if column.high is None else column.high)
     if not low <= number <= high:
-        raise _InvalidValue
+        raise _OutOfRange
     return str(int(number))
 
 
@@ -183,5 +203,5 @@ def _decimal(value: Any, column: TableColumn) -> str:
         if number.copy_abs() < limit:  # a larger number may have more digits than the context
             number = number.quantize(Decimal(1).scaleb(-column.scale), ROUND_HALF_UP)
         if number.copy_abs() >= limit:
-            raise _InvalidValue
+            raise _OutOfRange
         return format(number, "f")

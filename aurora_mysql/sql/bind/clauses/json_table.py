@@ -16,6 +16,7 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.queries import JsonTable
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.types import SqlType
 
@@ -36,20 +37,20 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     context.pin_literals(node.args["path"])
     context.pin_literals(node.args["schema"])
     columns: list[tuple[str, SqlType]] = []
-    specification = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings.zone_name)]
+    specification = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings)]
     check_column_names([name for name, _ in columns], len(columns))
     relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=tree.Source(alias))
     return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
 
 
-def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], time_zone: str) -> list[dict[str, Any]]:
+def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], settings: SessionSettings) -> list[dict[str, Any]]:
     """Return the column specification for the UDF, and append the visible columns to `out`."""
     items: list[dict[str, Any]] = []
     for column in schema.expressions:
         nested = column.args.get("nested_schema")
         path = column.args.get("path")
         if nested:
-            inner = _columns(nested, out, time_zone)
+            inner = _columns(nested, out, settings)
             items.append({"name": "", "kind": "nested", "path": path.name, "columns": inner})
             continue
         name = column.this.name
@@ -59,10 +60,10 @@ def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], time_zone: 
             continue
         t, item = _type(column.args["kind"])
         if t.kind == "string":
-            t = SqlType("string", collation=_collation(column))
+            t = _declare_string(column, item["length"], settings.collation_connection)
         item |= {"name": name, "path": path.name}
-        if t.temporal and time_zone != "UTC":
-            item["time_zone"] = time_zone
+        if t.temporal and settings.zone_name != "UTC":
+            item["time_zone"] = settings.zone_name
         if column.args.get("exists"):
             item["kind"] = "exists"
         for key in ("on_empty", "on_error"):
@@ -72,6 +73,13 @@ def _columns(schema: exp.Expression, out: list[tuple[str, SqlType]], time_zone: 
         items.append(item)
         out.append((name, t))
     return items
+
+
+def _declare_string(column: exp.Expression, length: int, connection: str) -> SqlType:
+    name, own = _STRING_TYPES[column.args["kind"].this.value], _collation(column)
+    collation = own or connection
+    declared = ColumnType(name, length, charset=collation.partition("_")[0], collation=collation)
+    return SqlType("string", collation=own, declared=declared if length and name.endswith("char") else None)
 
 
 def _collation(column: exp.Expression) -> str | None:
@@ -103,6 +111,12 @@ def _type(kind: exp.DataType) -> tuple[SqlType, dict[str, Any]]:
         return types.DOUBLE, {"kind": "double"}
     if base in _STRING_TYPES:
         return SqlType("string"), {"kind": "string", "length": arguments[0] if arguments else 0}
+    if base.endswith(("BINARY", "BLOB")):
+        length = (arguments[0] if arguments else int(base == "BINARY")) if base.endswith("BINARY") else 0
+        if length > (limit := 255 if base == "BINARY" else 65_535):
+            raise mysql_error(1074, "", limit)
+        t = types.from_column_type(ColumnType(base.lower(), length or None))
+        return t, {"kind": "binary" if base == "BINARY" else "varbinary", "length": length}
     if base == "JSON":
         return types.JSON, {"kind": "json"}
     if base == "DATE":

@@ -38,7 +38,8 @@ row_rule("isnull")(lambda _, e: is_null(e.values[0]))
 @binds_call("nullif")
 def _bind_nullif(binder: Binder, e: FunctionCall) -> None:
     check_comparison(binder.context, "=", e.args[0], e.args[1])
-    e.type = e.args[0].type.without_declaration()
+    t = e.args[0].type
+    e.type = types.unify([t]) if t.kind == "bool" else t.without_declaration()
 
 
 @row_rule("nullif")

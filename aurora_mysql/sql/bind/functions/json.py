@@ -10,10 +10,13 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.model import Column
+from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
     bind_call,
+    binds_call,
     binds_syntax,
     call_opcode,
     call_python,
@@ -33,16 +36,18 @@ from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.functions.registry import FUNCTIONS
-from aurora_mysql.sql.functions.scalar.json import JSON_STRING, count_whole_digits, make_range_error
+from aurora_mysql.sql.functions.scalar.json import JSON_STRING, VALUE_STRING, count_whole_digits, make_range_error
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.json_arguments import DOCUMENT_COUNTS, list_refusals
 
 
 @binds_syntax(WITH_CLAUSES)
 def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundExpr:
     """Bind JSON_VALUE with RETURNING, ON EMPTY and ON ERROR, which the grammar has turned into arguments.
 
-    The keywords are the cast, if any, and for each clause the position of its default value, or None for ERROR.
+    The keywords are the cast, if any, and for each clause the position of its default value, None for ERROR, or the
+    error of a default that is out of range.
     """
     if len(node.expressions) != 5:
         raise mysql_error(1582, "JSON_VALUE")
@@ -51,12 +56,44 @@ def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Sc
     args = [binder.bind(document, scope), binder.bind(path, scope)]
     string = bind_call(binder, FUNCTIONS["json_value"], tuple(args))
     to = bind_cast_to(binder, string, returning.to) if isinstance(returning, exp.Cast) else None
-    defaults: list[int | None] = [None, None]
+    if to is not None and to.target == "string" and to.charset is None:
+        to.type = VALUE_STRING
+    defaults: list[int | MySQLError | None] = [None, None]
     for at, clause in enumerate(clauses):
         if not isinstance(clause, exp.Var):
             defaults[at] = len(args)
             args.append(binder.bind(clause, scope))
-    return make_call(binder, WITH_CLAUSES, JSON_STRING if to is None else to.type, args, to, *defaults)
+            if to is not None and (error := _check_default(binder.context, to, clause)) is not None:
+                binder.context.warn_extension(error)
+                if to.type.integral and error.errno == 1690:
+                    defaults[at] = error  # A cast would give an unrelated number.
+    return make_call(binder, WITH_CLAUSES, VALUE_STRING if to is None else to.type, args, to, *defaults)
+
+
+def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) -> MySQLError | None:
+    """Return MySQL's error for a literal default that the RETURNING type can't hold."""
+    literal = clause.this if isinstance(clause, exp.Neg) else clause
+    if not isinstance(literal, exp.Literal):
+        return None
+    context.pin_literals(literal)
+    text, kind = ("" if literal is clause else "-") + literal.name, types.result_type(to.type)
+    if to.target in ("string", "binary"):
+        kind = replace(kind, length=to.length or 4 * len(text))
+    try:
+        converter(Column("", kind), strict=True)(text, 1, lambda *_: None)
+    except MySQLError as error:
+        if error.errno in (1264, 1406):
+            return make_range_error(to)
+        return MySQLError(
+            3141 if to.target == "json" else 1292, error.sqlstate, "Invalid DEFAULT value in 'json_value'"
+        )
+    return None
+
+
+@binds_call(*DOCUMENT_COUNTS)
+def _warn_about_documents(binder: Binder, e: FunctionCall) -> None:
+    for error in list_refusals(e.operation, [arg.type for arg in e.args]):
+        binder.context.warn_extension(error)
 
 
 def _find_only_match(document: Expr, path: Expr) -> Expr:
@@ -85,8 +122,9 @@ def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Exp
     document, path = to_document(values[0]), to_text(values[1])
     member = _find_only_match(document, path)
 
-    def act(default: int | None, error: MySQLError) -> Expr:
-        if default is None:
+    def act(default: int | MySQLError | None, error: MySQLError) -> Expr:
+        if not isinstance(default, int):
+            error = default or error
             # This opcode has no result without arguments, so only the rows with the error need Python.
             return call(
                 t,
@@ -105,7 +143,10 @@ def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Exp
         t, (_convert_member(context, returning, member), act(on_error, make_range_error(returning)))
     )
     is_absent = tree.Or(types.BOOL, (is_null(document), _is_json_null(member)))
-    branches = is_absent, constant(None), is_null(member), tree.Case(t, (is_null(matches), empty, several)), converted
+    missing = tree.Case(t, (is_null(matches), empty, several))
+    if document.type.kind != "json" and on_error is not None:
+        missing = tree.Case(t, (call_udf(types.BOOL, "my_json_value_fails", document, path), several, empty))
+    branches = is_absent, constant(None), is_null(member), missing, converted
     return share([document, path, member], tree.Case(t, branches))
 
 

@@ -51,7 +51,7 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
             return cast(t, to_double(value), t.kind, fallback=failure(1690, "DOUBLE", "expression"))
         case "geometry":
             return call_udf(t, "my_geometry_cast", to_bytes(value), types.result_type(t).name)
-        case "json" if value.type.kind in ("string", "binary") and not value.type.is_geometry:
+        case "json" if value.type.kind == "string" and not value.type.is_enum_or_set:
             return call(t, {"json": "normalize"}, to_text(value), fallback=udf("my_json_normal"))
         case "json":
             return to_json(value)

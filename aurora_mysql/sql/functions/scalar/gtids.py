@@ -30,9 +30,9 @@ def _parse(text: str) -> GtidSet:
         raise mysql_error(1772, text) from None
 
 
-@builtin("gtid_subset", args=(STRING, STRING), returns=types.INT)
-def gtid_subset(subset: str, superset: str) -> int:
-    return int(_parse(subset).is_subset(_parse(superset)))
+@builtin("gtid_subset", args=(STRING, STRING), returns=types.BOOL)
+def gtid_subset(subset: str, superset: str) -> bool:
+    return _parse(subset).is_subset(_parse(superset))
 
 
 @builtin("gtid_subtract", args=(STRING, STRING), returns=types.STRING)

@@ -91,8 +91,10 @@ def json_unquote(value: str) -> str:
 
 
 _BIGINT_DIGITS = 18
+#: Unlike `JSON_STRING`, the collation of JSON_VALUE distinguishes trailing spaces.
+VALUE_STRING = SqlType("string", collation="utf8mb4_0900_bin", coercible=True)
 
-declare("json_value", arity=2, returns=JSON_STRING, pins=slice(1, 2))
+declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2))
 # MySQL reports 512 characters, but here a longer value is not cut.
 special(WITH_CLAUSES, max_length=lambda lengths, _: max(512, 6 * sum(lengths)))
 
@@ -111,8 +113,23 @@ def make_range_error(returning: BoundCast | None) -> MySQLError:
 
 @udf("my_json_only_match", ["VARCHAR", "VARCHAR"], "VARCHAR")
 def _only_match(document: str, path: str) -> str | None:
-    matches = find(parse_argument(document, 1, "json_value"), path)
+    matches = _find_in_text(document, path) or []
     return dump_json(matches[0]) if len(matches) == 1 else None
+
+
+@udf("my_json_value_fails", ["VARCHAR", "VARCHAR"], "BOOLEAN")
+def _fails(document: str, path: str) -> bool:
+    """Return True if JSON_VALUE applies ON ERROR because the document is invalid or the path matches several values."""
+    matches = _find_in_text(document, path)
+    return matches is None or len(matches) > 1
+
+
+def _find_in_text(document: str, path: str) -> list[object] | None:
+    """Return the matches of the path, or None for an invalid document."""
+    try:
+        return find(parse_json(document), path)
+    except JsonError:
+        return None
 
 
 builtin("json_quote", args=(STRING,), returns=JSON_STRING, opcode={"json": "quote"})(json_quote)
@@ -132,6 +149,8 @@ def json_length(document: str, path: str = "$") -> int | None:
     matches = find(parse_argument(document, 1, "json_length"), path)
     if not matches:
         return None
+    if has_wildcard(path):
+        return len(matches)
     return len(matches[0]) if isinstance(matches[0], dict | list) else 1
 
 

@@ -207,9 +207,13 @@ def json_text(document: str) -> str:
 
 
 def json_group_key(document: str) -> str:
-    """Rewrite each DECIMAL in a document as the equal DOUBLE, so that 10.50 and 10.5 fall into one group."""
-    pattern = r"\r\t\r(-?\d+(?:\.\d+?)?)0*($|[,\]}])"
-    return f"regexp_replace({document}, '{pattern}', '\\1\\2', 'g')"
+    """Return what `my_json_key` does, which only a document with an exponent or a negative zero needs."""
+    slow, end = f"my_json_key({document})", r"($|[,\]}])"
+    if not may_repeat(document):
+        return slow
+    pattern = r'("(?:[^"\\]|\\.)*")|(?:\r\t\r)?(-?\d+)(?:\.0+|(\.\d*[1-9])0*)?' + end
+    fast = rf"regexp_replace({document}, '{pattern}', '\1\2\3\4', 'g')"
+    return rf"CASE WHEN regexp_matches({document}, '(\de-?\d+|-0\.0+){end}') THEN {slow} ELSE {fast} END"
 
 
 def json_tagged(tag: JsonTag, value: str) -> str:

@@ -168,6 +168,8 @@ def _convert_operands(builder: Builder, a: TypedSql, c: TypedSql, operation: str
         return left, right
     if a.type.kind == "json" or c.type.kind == "json":
         # The other side becomes JSON; values of different types are ordered by type.
+        if operation == "=" and a.facts.tables and c.facts.tables and a.facts.tables != c.facts.tables:
+            return f"my_json_join_key({as_json(a)})", f"my_json_join_key({as_json(c)})"  # This allows a hash join.
         return f"my_json_compare({as_json(a)}, {as_json(c)})", "0"
     if wide_decimals.is_wide(a, c) and not any(e.type.kind in ("double", "float") for e in (a, c)):
         return _wide_operand(a, c), _wide_operand(c, a)

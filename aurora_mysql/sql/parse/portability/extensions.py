@@ -9,7 +9,6 @@ from aurora_mysql.sql.parse.portability.window import FormWarning, Rule, TokenWi
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED_BY_MYSQL
 
 _CURRENT_TIME = ("CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP")
-_JSON_READERS = ("JSON_LENGTH", "JSON_DEPTH", "JSON_TYPE", "JSON_KEYS", "JSON_EXTRACT", "JSON_CONTAINS")
 _BEFORE_TARGET = ("INTO", "IGNORE", "LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED")
 #: The tokens that can follow a table that has no alias.
 _AFTER_TABLE = (")", ",", "WHERE", "ORDER", "GROUP", "LIMIT", "JOIN", "LEFT", "INNER", "ON")
@@ -68,11 +67,6 @@ def _arrow(tokens: TokenWindow) -> FormWarning | None:
     return extension(1064, f"{tokens[0]} after an expression") if tokens[-1][:1] in "'\")@" else None
 
 
-def _json_number(tokens: TokenWindow) -> FormWarning | None:
-    is_number = tokens[1] == "(" and tokens[2][:1].isdigit() and tokens[3] in (",", ")")
-    return extension(3146, f"A number as the document of {tokens[0]}") if is_number else None
-
-
 def _alias(tokens: TokenWindow) -> FormWarning | None:
     is_reserved = tokens[1] in RESERVED_BY_MYSQL and tokens[2] in (",", "FROM", "")
     return extension(1064, f"The name {tokens[1]} without quotes") if is_reserved else None
@@ -112,7 +106,6 @@ RULES: dict[str, Rule] = {
     "LEAD": _lag,
     "->": _arrow,
     "->>": _arrow,
-    **dict.fromkeys(_JSON_READERS, _json_number),
     "AS": _alias,
     "FROM": _reads_target,
     "JOIN": _reads_target,

@@ -22,7 +22,8 @@ def _lower_name_const(call: SqlCall) -> str | TypedSql:
 @lowers_call("nullif")
 def _lower_nullif(call: SqlCall) -> str:
     value, other = call.args
-    return f"CASE WHEN {compare(call.builder, '=', value, other)} THEN NULL ELSE {value.sql} END"
+    result = f"CAST({value.sql} AS BIGINT)" if value.type.kind == "bool" else value.sql
+    return f"CASE WHEN {compare(call.builder, '=', value, other)} THEN NULL ELSE {result} END"
 
 
 @lowers_call("greatest", "least")

@@ -43,7 +43,7 @@ def _may_match_several(path: TypedSql) -> bool:
 
 def _only_match_sql(document: TypedSql, path: TypedSql) -> str:
     """Return the value that a path matches in a document, or NULL if it matches none or several."""
-    if not _may_match_several(path):
+    if document.type.kind == "json" and not _may_match_several(path):
         return _extract_sql(document, path)
     return f"my_json_only_match({as_document(document)}, {as_string(path)})"
 
@@ -69,8 +69,8 @@ def _lower_json_value_with_clauses(call: SqlCall) -> str:
     def convert(value: TypedSql) -> str:
         return as_string(value) if returning is None else cast(call.builder.settings, value, returning).sql
 
-    def action(default: int | None, error: MySQLError) -> str:
-        return error_expression(error) if default is None else convert(call.args[default])
+    def action(default: int | MySQLError | None, error: MySQLError) -> str:
+        return convert(call.args[default]) if isinstance(default, int) else error_expression(default or error)
 
     member = _only_match_sql(document, path)
     string = strip_inherited_collation(TypedSql(_unquote_sql(member), JSON_STRING), [document, path])
@@ -90,8 +90,11 @@ def _lower_json_value_with_clauses(call: SqlCall) -> str:
     result, is_invalid = result.replace(WARN, "0"), is_invalid.replace(WARN, "0")
     out_of_range = make_range_error(returning)
     several = ""
-    if _may_match_several(path):
-        has_several = f"{member} IS NULL AND {_extract_sql(document, path)} IS NOT NULL"
+    if _may_match_several(path) or document.type.kind != "json":
+        fails = f"my_json_value_fails({as_document(document)}, {as_string(path)})"
+        if on_error is None:
+            fails = f"{_extract_sql(document, path)} IS NOT NULL"  # This raises the error of an invalid document.
+        has_several = f"{member} IS NULL AND {fails}"
         several = f" WHEN {has_several} THEN {action(on_error, mysql_error(3967, 'json_value'))}"
     return (
         f"CASE WHEN {document.sql} IS NULL THEN NULL{several}"

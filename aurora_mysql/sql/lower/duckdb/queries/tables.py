@@ -111,4 +111,6 @@ def _lower_json_table(lowering: Lowering, table: JsonTable) -> QuerySql:
 def _parse_value(sql: str, t: SqlType) -> str:
     if t.kind in ("string", "json"):
         return sql
+    if t.kind == "binary":
+        return f"unhex({sql})"
     return f"my_time({sql}, {WARN})" if t.kind == "time" else f"CAST({sql} AS {types.duckdb_type(t)})"
