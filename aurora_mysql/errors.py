@@ -249,6 +249,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1229: ("HY000", "Variable '%s' is a GLOBAL variable and should be set with SET GLOBAL"),
     1231: ("42000", "Variable '%s' can't be set to the value of '%s'"),
     1232: ("42000", "Incorrect argument type to variable '%s'"),
+    1234: ("42000", "Incorrect usage/placement of '%s'"),
     1235: ("42000", "This version of MySQL doesn't yet support '%s'"),
     1238: ("HY000", "Variable '%s' is a %s variable"),
     1239: ("42000", "Incorrect foreign key definition for '%s': %s"),
@@ -809,7 +810,44 @@ ERRORS: dict[int, tuple[str, str]] = {
     3596: ("HY000", "Window '%s': INTERVAL can only be used with RANGE frames."),
     3967: ("22034", "More than one value was found by '%s' on the specified path."),
     3615: ("HY000", "Variable %s does not exist in persisted config file"),
-    3573: (
+    3028: (
+        "HY000",
+        "Expression #%s of ORDER BY contains aggregate function and applies to a UNION, EXCEPT or INTERSECT",
+    ),
+    3029: (
+        "HY000",
+        "Expression #%s of ORDER BY contains aggregate function and applies to the result of a non-aggregated query",
+    ),
+    3575: (
+        "HY000",
+        "Recursive Common Table Expression '%s' can contain neither aggregation nor window functions in recursive "
+        "query block",
+    ),
+    3576: (
+        "HY000",
+        "In recursive query block of Recursive Common Table Expression '%s', the recursive table must neither be in "
+        "the right argument of a LEFT JOIN, nor be forced to be non-first with join order hints",
+    ),
+    3577: (
+        "HY000",
+        "In recursive query block of Recursive Common Table Expression '%s', the recursive table must be referenced "
+        "only once, and not in any subquery",
+    ),
+    3580: ("HY000", "There is a circularity in the window dependency graph."),
+    3581: ("HY000", "A window which depends on another cannot define partitioning."),
+    3582: ("HY000", "Window '%s' has a frame definition, so cannot be referenced by another window."),
+    3583: ("HY000", "Window '%s' cannot inherit '%s' since both contain an ORDER BY clause."),
+    3590: ("HY000", "Window '%s' has a non-constant frame bound."),
+    3591: ("HY000", "Window '%s' is defined twice."),
+    3594: ("HY000", "You cannot use the alias '%s' of an expression containing a window function in this context.'"),
+    3942: (
+        "HY000",
+        "Each row of a VALUES clause must have at least one column, unless when used as source in an INSERT statement.",
+    ),
+    3943: ("HY000", "A VALUES clause cannot use DEFAULT values, unless used as a source in an INSERT statement."),
+    4114: ("HY000", "Recursive table reference in EXCEPT or INTERSECT operand is not allowed."),
+    3573: ("HY000", "Recursive Common Table Expression '%s' should contain a UNION"),
+    3574: (
         "HY000",
         "Recursive Common Table Expression '%s' should have one or more non-recursive query blocks followed by one or "
         "more recursive ones",

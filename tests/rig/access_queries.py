@@ -56,6 +56,24 @@ _FUNCTIONS = {
     "text": ("CONCAT({}, '!')", "LEFT({}, 2)", "CHAR_LENGTH({})", "UPPER({})", "LOCATE('b', {})", "MD5({})"),
     "time": ("DATE({})", "DATE_FORMAT({}, '%d %b %H')", "{} + INTERVAL 1 MONTH", "UNIX_TIMESTAMP({})", "HOUR({})"),
 }
+#: Forms for which DuckDB's own rules differ from MySQL's.
+_REPORTS = (
+    "SELECT {key}, {other}, COUNT(*) FROM {rows} GROUP BY {key}, {other} WITH ROLLUP",
+    "SELECT {key}, SUM(SUM(id)) OVER (ROWS UNBOUNDED PRECEDING) FROM {rows} GROUP BY {key}, {other} WITH ROLLUP",
+    "SELECT ANY_VALUE(GROUPING({key})), LAG(COUNT(*)) OVER () FROM {rows} GROUP BY {key} WITH ROLLUP",
+    "SELECT {key}, GROUP_CONCAT(DISTINCT {other}) l FROM {rows} GROUP BY {key} HAVING l LIKE '%{small}%'",
+    "SELECT DISTINCT n / 90000, CHARSET({key}) FROM {rows}",
+    "SELECT id, ROW_NUMBER() OVER (ORDER BY NULL), RANK() OVER (ORDER BY n RANGE {small} PRECEDING) FROM {rows}",
+    "SELECT id, COUNT(*) OVER (ORDER BY TIME(at) RANGE INTERVAL {small} HOUR PRECEDING) FROM {rows}",
+    "SELECT id, RANK() OVER (ORDER BY (SELECT MAX(n) OVER () FROM b WHERE b.id = a.id)) FROM {rows}",
+    "SELECT {key}, COUNT(*) total FROM {rows} GROUP BY {key} HAVING (SELECT 1 HAVING total > {small})",
+    "SELECT {key}, (SELECT MIN(b.k) FROM b WHERE b.id = COUNT(*)) FROM {rows} GROUP BY {key}",
+    "SELECT {key}, (SELECT SUM(MAX(a.id)) FROM b WHERE b.id < {small}) FROM {rows} GROUP BY {key}",
+    "SELECT id, x FROM (SELECT * FROM {rows}) t, LATERAL (SELECT {key} x GROUP BY {key} WITH ROLLUP) l",
+    "SELECT id FROM {rows} AND (n, k) NOT IN (VALUES ROW({small}, 1), ROW(2, id))",
+    "SELECT id FROM {rows} AND (SELECT b.id, b.n FROM b WHERE b.id = a.k) IN (SELECT id, n FROM {rows})",
+    "WITH RECURSIVE t (x) AS (SELECT n FROM {rows} UNION SELECT (x + {small}) % 9 FROM t) SELECT x FROM t ORDER BY x",
+)
 
 
 class Column(NamedTuple):
@@ -105,6 +123,8 @@ class AccessQueries:
         """Return a query whose form depends only on `form_seed`."""
         self._form, self._aliases = random.Random(form_seed), 0
         choice = self._form.random()
+        if choice < 0.1:
+            return self._make_report()
         if choice < 0.8:
             return self._make_select()
         branches = [self._make_simple() for _ in range(self._form.randint(2, 3))]
@@ -113,6 +133,11 @@ class AccessQueries:
         if choice >= 0.93:
             text = f"SELECT * FROM ({text}) u"
         return text + self._form.choice(("", " ORDER BY 2", " ORDER BY 2 DESC LIMIT 3", " LIMIT 2"))
+
+    def _make_report(self) -> str:
+        key, other = self._form.sample(("k", "n", "e", "m", "at"), 2)
+        rows = f"a WHERE id < {self._values.randrange(40)}"
+        return self._form.choice(_REPORTS).format(key=key, other=other, rows=rows, small=self._make_value("small"))
 
     def _make_cell(self, kind: str) -> str:
         return "NULL" if kind.endswith("?") and self._values.random() < 0.15 else self._make_value(kind.rstrip("?"))

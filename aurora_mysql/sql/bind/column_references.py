@@ -15,11 +15,12 @@ from aurora_mysql.sql.bind.names import find_column
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope, display_name, record_column_read
+from aurora_mysql.sql.bind.select_aliases import try_bind_alias
 from aurora_mysql.sql.bind.stateful import READS_NEW_VALUE
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
-from aurora_mysql.sql.functions.aggregates import contains_aggregate
+from aurora_mysql.sql.functions.aggregates import contains_window
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.parse.bare_calls import is_bare_call, is_bare_word
 
@@ -41,15 +42,15 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
     if not table and scope.alias_first and not scope.aggregate_depth and name.lower() in scope.aliases:
         column = None if scope.group is None or not scope.group.nodes else scope.find(name, "", "")
         if column is None or scope.group is None or not scope.group.has(column):
-            return scope.aliases[name.lower()]
+            return _read_alias(name, scope)
         named = named_part(scope.items[name.lower()]) if name.lower() in scope.items else None
         if not isinstance(named, exp.Column) or scope.find(named.name, named.table, named.db) is not column:
             context.plan_ctx.ctx.warn("Warning", 1052, mysql_error(1052, name, scope.clause).message)
-    resolved = find_column(context, node, scope)
+    resolved = find_column(context, node, scope) or _find_derived_column(binder, node, scope)
     if resolved is None:
         if not table and name.lower() in scope.aliases:
             return scope.aliases[name.lower()]
-        if not table and (item := _bind_outer_item(binder, node, scope)) is not None:
+        if not table and (item := try_bind_alias(binder, node, scope)) is not None:
             return item
         for relation in scope.relations:
             if table.lower() in ("", relation.alias.lower()):
@@ -61,6 +62,9 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
     is_hidden = scope.alias_first and scope.group is not None and not (scope.aggregate_depth or scope.barrier)
     if is_hidden and owner is scope and scope.parent is not None and not _is_listed(column, scope):
         column, owner = find_column(context, node, scope.parent) or resolved
+    group = scope.group
+    if owner is not scope and group is not None and group.rollup and group.has(column) and not scope.aggregate_depth:
+        return group.columns[column]
     e = check_grouping(bind_column(context, column), owner, node)
     if binder.state is not None and owner is binder.state.scope:
         if owner is not scope:
@@ -71,17 +75,19 @@ def _bind_name(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr:
     return read_branch_text(e, column) if owner.group is None else e
 
 
-def _bind_outer_item(binder: Binder, node: exp.Column, scope: Scope) -> BoundExpr | None:
-    """Resolve a name as an earlier select alias of an enclosing query. Raises 1247 for an aggregate."""
-    outer, name = scope, node.name
-    while not outer.barrier and outer.parent is not None:
-        outer = outer.parent
-        item = outer.items.get(name.lower())
-        if item is not None:
-            if outer.clause == "field list" and contains_aggregate(item):
-                raise mysql_error(1247, name, "reference to group function")
-            if binder.state is None or outer is not binder.state.scope:
-                return binder.bind(item, outer)
-            binder.state.outer_reads.add(id(node))
-            return replace(binder.state.bound[id(item)], branch_scale=None)
-    return None
+def _read_alias(name: str, scope: Scope) -> BoundExpr:
+    if scope.clause == "having clause" and name.lower() in scope.items and contains_window(scope.items[name.lower()]):
+        raise mysql_error(3594, name)
+    return scope.aliases[name.lower()]
+
+
+def _find_derived_column(binder: Binder, node: exp.Column, scope: Scope) -> tuple[RelationColumn, Scope] | None:
+    """Resolve ``database.table.column`` in a derived table or CTE, for which MySQL ignores the database."""
+    if not any(relation.alias == node.table and not relation.database for relation in scope.relations):
+        return None
+    column = scope.find(node.name, node.table, "")
+    if column is None or column.relation is None or column.relation.database:
+        return None
+    if binder.context.found_names is not None:
+        binder.context.found_names.columns[id(node)] = column
+    return column, scope

@@ -147,6 +147,8 @@ def _bind_named_call(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bound
         return bind_aggregate(binder, node, scope)
     if (function := find_function(node)) is not None:
         return bind_function(binder, function, node, scope)
+    if name == "row" and len(node.expressions) > 1:
+        raise mysql_error(1241, 1)
     if name == "exists" and len(node.expressions) == 1:
         # The parser takes EXISTS for a call when a set operation begins with a parenthesis.
         return bind_exists(binder, node.expressions[0], scope)

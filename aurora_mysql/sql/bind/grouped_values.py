@@ -79,6 +79,8 @@ def check_grouping(e: BoundExpr, owner: Scope, node: exp.Column | None = None) -
 def _make_ungrouped_error(column: RelationColumn, owner: Scope, group: Grouping, node: exp.Column | None) -> MySQLError:
     table = () if column.relation is None else (column.relation.database, column.relation.alias)
     full_name, number = ".".join(filter(None, (*table, column.name))), owner.item_number or 1
+    if group.order_number:
+        return mysql_error(3029, group.order_number)
     if group.implicit:
         return mysql_error(1140, number, full_name)
     if owner.clause == "having clause":

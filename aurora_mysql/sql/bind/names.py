@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Any, cast
+
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
@@ -9,13 +12,15 @@ from aurora_mysql.sql.bind.column_names import unparenthesized_name
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope, record_column_read
 from aurora_mysql.sql.bound_tree.relations import RelationColumn
+from aurora_mysql.sql.functions.aggregates import is_aggregate
 
 
 def find_owner(context: BindContext, node: exp.Expression, scope: Scope) -> Scope:
-    """Return the innermost scope whose columns `node` references, or `scope` if it references none."""
+    """Return the innermost scope whose columns the aggregate `node` references, or `scope` if it references none."""
     if scope.parent is None or node.find(exp.Query):
         return scope
-    matches = [find_column(context, column, scope) for column in node.find_all(exp.Column)]
+    parts: Iterator[Any] = node.walk(prune=lambda part: part is not node and is_aggregate(cast(exp.Expression, part)))
+    matches = [find_column(context, part, scope) for part in parts if isinstance(part, exp.Column)]
     owners = [scope if match is None else match[1] for match in matches] or [scope]
     while not any(scope is owner for owner in owners) and scope.parent is not None:
         scope = scope.parent

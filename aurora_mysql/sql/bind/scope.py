@@ -82,6 +82,8 @@ class Grouping:
     dependent_columns: Callable[[], set[RelationColumn]] = set
     #: The query has aggregates but no GROUP BY.
     implicit: bool = False
+    #: If only ORDER BY has aggregates, the number of its first such item.
+    order_number: int = 0
     #: ONLY_FULL_GROUP_BY applies.
     strict: bool = True
 
@@ -137,6 +139,10 @@ class Scope:
     aggregates: list[Aggregate] = field(default_factory=list)
     window_calls: list[WindowCall] = field(default_factory=list)
     window_terms: tuple[OrderTerm, ...] = ()
+
+    @property
+    def accepts_aggregate(self) -> bool:
+        return self.aggregates_allowed and not self.aggregate_depth
 
     def find_cte(self, name: str) -> Cte | None:
         scope: Scope | None = self

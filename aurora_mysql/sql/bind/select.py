@@ -10,8 +10,9 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses import stateful_select
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.grouping import bind_grouping
+from aurora_mysql.sql.bind.clauses.named_windows import define_windows
 from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit
-from aurora_mysql.sql.bind.clauses.row_order import bind_select_order, complete_order
+from aurora_mysql.sql.bind.clauses.row_order import bind_select_order, complete_order, sort_totals
 from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries
 from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
@@ -44,7 +45,7 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     sources = _bind_from(queries, node, scope)
     if state is not None:
         state.scope = scope
-    scope.windows = {window.name.lower(): window for window in node.args.get("windows") or ()}
+    define_windows(context, node, scope)
     where, row_where = _bind_where(binder, node, scope, sources)
     scope.entries = list_entries(queries, node, scope)
     determined_outputs = bind_grouping(binder, node, scope)
@@ -54,11 +55,12 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     order, row_order = bind_select_order(binder, node, scope, items, columns)
     group, limits = scope.group, node.meta.get(COUNTED_LIMITS, node.args)
     row_items = tuple(map(bind_item, items, columns))
+    totals = sort_totals(group.bound) if group is not None and group.rollup and scope.window_calls else ()
     reads = Select(
         block=scope.block,
         sources=scope.sources,
         where=row_where,
-        groups=None if group is None else Groups(group.terms, tuple(scope.aggregates), group.rollup),
+        groups=None if group is None else Groups(group.terms, tuple(scope.aggregates), group.rollup, totals),
         having=row_having,
         windows=tuple(scope.window_calls),
         items=row_items,

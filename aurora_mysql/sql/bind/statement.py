@@ -94,7 +94,7 @@ class StatementBinder:
         if self.keeps_order(node) or node.args.get("order"):
             self.ordered.add(id(inner))
         query = self.query(inner, parent)
-        may_be_sorted = isinstance(node, exp.Subquery) and isinstance(inner, exp.Query)
+        may_be_sorted = isinstance(node, exp.Subquery) and isinstance(inner, exp.Query | exp.Values)
         return apply_order_and_limit(self, query, node, parent) if may_be_sorted else query
 
     def derived_query(self, node: exp.Expression, parent: Scope | None) -> BoundQuery:

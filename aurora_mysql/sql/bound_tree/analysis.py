@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import fields
 from functools import cache
 
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
 from aurora_mysql.sql.bound_tree.queries import BoundSelect
 
@@ -25,6 +26,21 @@ def is_random(e: BoundExpr) -> bool:
         )
         for part in e.walk()
     )
+
+
+def is_random_sequence(e: BoundExpr) -> bool:
+    """Return True for RAND() of a seed that is the same for all rows, which then get the values of one sequence."""
+    if e.operation != "rand" or not e.args:
+        return False
+    return all(part.args or isinstance(part, BoundLiteral | SessionValue) for part in e.walk())
+
+
+def has_random_sequence(e: BoundExpr) -> bool:
+    return any(map(is_random_sequence, e.walk()))
+
+
+def list_conjuncts(conditions: Sequence[BoundExpr]) -> list[BoundExpr]:
+    return [part for e in conditions for part in (list_conjuncts(e.args) if e.operation == "and" else [e])]
 
 
 def is_same_value(a: BoundExpr, c: BoundExpr) -> bool:

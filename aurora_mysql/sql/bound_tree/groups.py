@@ -60,7 +60,7 @@ class BoundAggregate(BoundExpr):
 
     block: Block
     is_distinct: bool = False
-    #: It has only columns of enclosing queries, none of which can aggregate it.
+    #: It has only columns of enclosing queries, or their aggregates.
     has_only_outer_columns: bool = False
 
 

@@ -85,6 +85,8 @@ class BoundSubquery(BoundExpr):
     allows_several: bool = False
     #: An enclosing expression may not need the value.
     is_conditional: bool = False
+    #: The column that a "row_item" reads from the only row.
+    position: int = 0
 
 
 class ListParameter(NamedTuple):

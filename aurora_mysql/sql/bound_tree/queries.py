@@ -262,3 +262,5 @@ class BoundRecursion(BoundQuery):
     steps: Sequence[BoundQuery]
     is_distinct: bool
     ends_distinct: bool
+    #: Each new row comes from one row of the previous iteration, as MySQL requires.
+    reads_single_rows: bool = True

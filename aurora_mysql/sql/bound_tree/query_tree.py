@@ -76,6 +76,8 @@ class Groups:
     keys: tuple[OrderTerm, ...]
     aggregates: tuple[Aggregate, ...]
     is_rollup: bool = False
+    #: The order in which windows read the groups and totals of WITH ROLLUP.
+    order: tuple[OrderTerm, ...] = ()
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

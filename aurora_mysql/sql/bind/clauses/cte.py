@@ -8,6 +8,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.order import bind_limit, order_by_row_number
+from aurora_mysql.sql.bind.clauses.recursive_parts import can_reject_rows, find_violation, list_references
 from aurora_mysql.sql.bind.clauses.set_operations import convert_branch, make_row_keys
 from aurora_mysql.sql.bind.output import list_column_names, make_relation
 from aurora_mysql.sql.bind.protocols import QueryBinder
@@ -30,7 +31,7 @@ def bind_with(
         alias, body, key, bind_again = node.args["alias"], node.this, CteKey(), None
         if alias.name.lower() in scope.ctes:
             raise mysql_error(1066, alias.name)
-        if is_recursive and _references(body, alias.name):
+        if is_recursive and list_references(body, alias.name):
             query = _bind_recursion(queries, body, alias, key, scope)
         else:
             query = queries.derived_query(body, scope)
@@ -52,23 +53,19 @@ def read_cte(cte: Cte, alias: str) -> CteRead:
     return CteRead(make_relation(cte.query, alias, cte.names, source), cte.key)
 
 
-def _references(node: exp.Expression, name: str) -> bool:
-    return any(t.name.lower() == name.lower() and not t.db for t in node.find_all(exp.Table))
-
-
 def _bind_recursion(
     queries: QueryBinder, body: exp.Expression, alias: exp.Expression, key: CteKey, scope: Scope
 ) -> BoundQuery:
     """Bind a recursive CTE. Its column types come from the non-recursive part."""
     parts: list[exp.SetOperation] = []
     context, seed, name = queries.context, body, alias.name
-    while isinstance(seed, exp.Union) and _references(seed.expression, name):
+    while isinstance(seed, exp.Union) and list_references(seed.expression, name):
         if seed.args.get("order") or (seed is not body and seed.args.get("limit")):
             raise unsupported("ORDER BY over UNION in recursive Common Table Expression")
         parts.insert(0, seed)
         seed = seed.this
-    if not parts or _references(seed, name):
-        raise mysql_error(3573, name)
+    if not parts or list_references(seed, name):
+        raise mysql_error(3574 if isinstance(body, exp.Union) else 3573, name)
     first, columns = queries.query(seed, scope), []
     for column, column_name in zip(first.columns, names := list_column_names(alias, first), strict=True):
         t = {"null": types.STRING, "float": types.DOUBLE}.get(column.type.kind) or column.type.without_declaration()
@@ -82,11 +79,16 @@ def _bind_recursion(
     row, new_row = CurrentRow(name, len(columns)), CurrentRow(name, len(columns))
     scope.ctes[name.lower()] = Cte(key, query, names, row)
     for part in parts:
+        if (error := find_violation(part.expression, name)) is not None:
+            if not (is_distinct or query.limit or can_reject_rows(part.expression)):
+                raise error
+            context.warn_extension(error)
+            query.reads_single_rows = False
         steps.append(queries.query(part.expression, scope))
         if len(steps[-1].columns) != len(columns):
             raise mysql_error(1222)
     # The row executor fills a CTE before it reads it, so it can't run a recursion that only LIMIT ends.
-    if query.limit is None:
+    if query.limit is None and query.reads_single_rows:
         keys = make_row_keys(new_row, columns) if is_distinct else ()
         max_depth = context.settings.cte_max_recursion_depth
         row_steps = tuple(_convert_step(step, columns) for step in steps)

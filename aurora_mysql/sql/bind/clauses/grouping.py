@@ -47,11 +47,17 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
 def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:
     """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
     context = binder.context
-    parts = (*node.expressions, node.args.get("having"), node.args.get("order"))
+    parts = (*node.expressions, node.args.get("having"), *(node.args.get("windows") or ()))
     if node.args.get("group") is not None:
         scope.group = _bind_group_by(binder, node, scope)
     elif any(part is not None and _has_own_aggregate(context, part, scope) for part in parts):
         scope.group = Grouping(implicit=True)
+    elif (order := node.args.get("order")) is not None:
+        numbers = (at for at, key in enumerate(order.expressions, 1) if _has_own_aggregate(context, key, scope))
+        if number := next(numbers, 0):
+            scope.group = Grouping(implicit=True, order_number=number)
+            if not contains_window(order):
+                context.warn_extension(mysql_error(3029, number))
     dependences = context.plan_ctx.track_temporary(Dependences(node, scope))
     if (group := scope.group) is not None:
         group.strict = only_full_group_by(context.plan_ctx) and not node.meta.get(GROUPING_CHECKED)
@@ -69,7 +75,7 @@ def _has_own_aggregate(context: BindContext, node: exp.Expression, scope: Scope)
         return True
     parts: Iterator[Any] = node.walk(prune=lambda part: isinstance(part, exp.Query))
     owners = (find_owner(context, part, scope) for part in parts if is_aggregate(part))
-    return any(owner is scope or not owner.aggregates_allowed or owner.aggregate_depth for owner in owners)
+    return any(owner is scope or not owner.accepts_aggregate for owner in owners)
 
 
 def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
@@ -82,8 +88,11 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
     scope.clause = "group statement"
     for item in clause.expressions:
         target = _resolve_item(context, unwrap_scalar(item), scope)
-        if contains_aggregate(target):
-            raise mysql_error(1056, target.sql(dialect="mysql"))
+        if contains_aggregate(target) or contains_window(target):
+            if name := next((name for one, name, _ in scope.entries if one == target), None):
+                raise mysql_error(1056, name)
+            if contains_aggregate(target):
+                raise mysql_error(1111)
         context.pinning += 1
         try:
             e = binder.bind(target, scope)

@@ -11,7 +11,7 @@ from aurora_mysql.sql.bind.clauses.grouping import only_full_group_by
 from aurora_mysql.sql.bind.clauses.unchanged_values import is_equivalent
 from aurora_mysql.sql.bind.columns import bind_column
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.names import position_of
+from aurora_mysql.sql.bind.names import find_owner, position_of
 from aurora_mysql.sql.bind.output import COUNTED_LIMITS, make_derived_table
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder
 from aurora_mysql.sql.bind.row_forms.conversions import make_order_term
@@ -22,7 +22,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, SortedQuery, SortKey
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
-from aurora_mysql.sql.functions.aggregates import call_name, contains_window
+from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
 from aurora_mysql.sql.type_rules import types
@@ -143,6 +143,12 @@ def apply_order_and_limit(
     for column in order.find_all(exp.Column) if order and isinstance(node, exp.SetOperation) else ():
         if column.table and column.find_ancestor(exp.Query) is node and parent is None:
             raise mysql_error(1250, column.table, "global ORDER clause")
+    for number, key in enumerate(order.expressions if order else (), 1):
+        if contains_aggregate(key) or contains_window(key):
+            error = mysql_error(3028 if isinstance(node, exp.SetOperation) else 3029, number)
+            if contains_aggregate(key) and find_owner(context, key.this, scope) is scope:
+                raise error
+            context.warn_extension(error)
     keys = [] if order is None else bind_order(queries.binder, order, scope, items)
     row_form = Select(
         sources=relation.source,

@@ -41,17 +41,28 @@ def bind_select_order(
         if group is not None and group.implicit:
             group.strict = False  # a single row needs no sort, but the names must resolve
             bind_order(binder, order, scope, named, is_distinct=is_distinct)
+        elif node is not binder.queries.top and _is_order_optional(node):
+            # MySQL drops this clause before it applies ONLY_FULL_GROUP_BY.
+            scope.group = group and replace(group, strict=False)
+            keys = bind_order(binder, order, scope, named, is_distinct=is_distinct and NAMELESS not in node.meta)
+            scope.group = group or scope.group
         else:
             keys = bind_order(binder, order, scope, named, is_distinct=is_distinct)
     elif is_distinct:
         return (), ()
     elif group is not None:
-        return (), _sort_totals(group.bound) if group.rollup else ()
+        return (), sort_totals(group.bound) if group.rollup else ()
     elif scope.window_terms:
         return (), scope.window_terms
     elif scope.relevance is not None and (not node.meta.get(NAMELESS) or node.args.get("limit")):
         keys = [SortKey(scope.relevance, descends=True)]
     return keys, make_order_terms(keys)
+
+
+def _is_order_optional(node: exp.Select) -> bool:
+    """Return True for a query without LIMIT in an expression or a set operation."""
+    is_branch = node.parent is not None and isinstance(node.parent.parent, exp.SetOperation)
+    return not node.args.get("limit") and (is_branch or NAMELESS in node.meta)
 
 
 def find_input_order(queries: QueryBinder, relations: Sequence[Relation], select: Select) -> tuple[OrderTerm, ...]:
@@ -75,7 +86,7 @@ def complete_order(queries: QueryBinder, node: exp.Select, scope: Scope, select:
     input_order, order = find_input_order(queries, scope.relations, reads), reads.order
     select.ties = _choose_ties(queries, node, scope, select)
     if select.ties is Ties.TOTALS and group is not None:
-        order += _sort_totals(group.bound)
+        order += sort_totals(group.bound)
     elif select.ties is Ties.GROUP_KEYS:
         select.group_values = [e for e in list_key_values(scope) if not e.is_literal and e.type.kind != "null"]
         order += tuple(make_order_term(get_row_form(e)) for e in select.group_values)
@@ -109,7 +120,7 @@ def _has_read_keys(queries: QueryBinder, scope: Scope, select: Select) -> bool:
     return False
 
 
-def _sort_totals(group: BoundGrouping) -> tuple[OrderTerm, ...]:
+def sort_totals(group: BoundGrouping) -> tuple[OrderTerm, ...]:
     """Return the order of WITH ROLLUP, in which each total follows its groups."""
     return tuple(
         make_order_term(value)

@@ -88,8 +88,10 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
             out = describe_item(name, e, merged=is_exact or EXACT in item.meta)
             out.computed = e.origin is None and not is_column
             out.drops_enum_index = out.computed and not is_member(item)
-            aliases.setdefault(name.lower(), e)
-            scope.items.setdefault(name.lower(), item)
+            earlier = scope.items.get(name.lower())
+            # Of two items with one name, MySQL prefers the first that is not a column.
+            if earlier is None or (isinstance(earlier, exp.Column) and not is_column):
+                aliases[name.lower()], scope.items[name.lower()] = e, item
         set_origin(out, e, scope.group, is_materialized=has_window)
         items.append(e)
         columns.append(out)

@@ -27,6 +27,7 @@ from aurora_mysql.sql.bound_tree.queries import (
     OutputColumn,
 )
 from aurora_mysql.sql.bound_tree.query_tree import UNSUPPORTED_QUERY, CurrentRow, DerivedSource, Select, SetOperation
+from aurora_mysql.sql.parse.default_keyword import is_default
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 
 #: The UNION of a derived table keeps the order of at most this many branches.
@@ -42,6 +43,9 @@ def bind_set_operation(queries: QueryBinder, node: exp.SetOperation, parent: Sco
         spine.append(left)
     levels = spine[::-1]
     nodes = [left, *(level.expression for level in levels)]
+    for modifier in (word for one in nodes[1:] for word in unwrap(one).args.get("operation_modifiers") or ()):
+        if modifier.name in ("SQL_BUFFER_RESULT", "SQL_CALC_FOUND_ROWS", "HIGH_PRIORITY"):
+            context.warn_extension(mysql_error(1234, modifier.name))
     if queries.exports_order(node) and _is_short_plain_union(spine):
         return _unite_derived(context, levels, [queries.ordered_query(one, parent) for one in nodes])
     if keeps_order:
@@ -108,6 +112,10 @@ def _bind_row(binder: Binder, node: exp.Expression, scope: Scope) -> BoundSelect
         cells = row_items(cells[0])
     if cells is None:
         raise mysql_error(1064, "VALUES", 1)
+    if not cells:
+        raise mysql_error(3942)
+    if any(map(is_default, cells)):
+        raise mysql_error(3943)
     items = [binder.bind(cell, scope) for cell in cells]
     columns = [describe_item(f"column_{position}", e) for position, e in enumerate(items)]
     for e, column in zip(items, columns, strict=True):

@@ -9,7 +9,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate
-from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
+from aurora_mysql.sql.functions.aggregates import call_name, contains_aggregate, contains_window
 
 
 @binds_syntax("any_value")
@@ -17,6 +17,7 @@ def _bind_any_value(binder: Binder, node: exp.Anonymous, scope: Scope) -> BoundE
     argument = node.expressions[0]
     is_per_group = scope.group is not None and scope.aggregates_allowed and not scope.aggregate_depth
     reads_rows = is_per_group and not (contains_aggregate(argument) or contains_window(argument))
+    reads_rows = reads_rows and not any(call_name(call) == "grouping" for call in argument.find_all(exp.Anonymous))
     groups = _find_strict_groups(scope)
     for group in groups:
         group.strict = False

@@ -25,6 +25,7 @@ from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, Grou
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, OrderTerm
 from aurora_mysql.sql.functions.aggregates import call_name, contains_window
 from aurora_mysql.sql.parse.parentheses import unwrap_scalar
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.aggregates import derive_aggregate_type
 from aurora_mysql.sql.type_rules.collations import check_mix, inherit_collation
@@ -41,19 +42,25 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
     if call_name(node) == "grouping":
         return _bind_rollup_flags(binder.context, node, scope)
     owner = find_owner(binder.context, node, scope)
-    is_outer = owner is not scope and owner.aggregates_allowed and not owner.aggregate_depth
+    if not scope.aggregates_allowed and scope.clause != "group statement" and not node.find(exp.Column):
+        # COUNT(*) in a subquery's condition counts the rows of the nearest query that can have an aggregate there.
+        while not owner.aggregates_allowed and not owner.barrier and owner.parent is not None:
+            owner = owner.parent
+    is_outer = owner is not scope and owner.accepts_aggregate
     if is_outer:
         # It aggregates the rows of the outer query whose columns it refers to.
         scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False)
-    if scope.aggregate_depth or not scope.aggregates_allowed:
+    if not scope.accepts_aggregate:
         raise mysql_error(1111)
+    if owner is not scope and SqlMode.ANSI in binder.context.settings.sql_mode:
+        binder.context.warn_extension(mysql_error(1111))
     check_no_window(node)
     scope.aggregate_depth += 1
     try:
         e = bind_aggregate_call(binder, node, scope)
     finally:
         scope.aggregate_depth -= 1
-    e.has_only_outer_columns = owner is not scope
+    e.has_only_outer_columns = scope.parent is not None and _reads_only_outer_values(e, scope)
     if is_outer and scope.group is not None and scope.group.implicit:
         # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked.
         return binder.add_row_form(e, None)
@@ -63,6 +70,12 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
         return scope.aggregates[-1]
 
     return binder.add_row_form(e, lambda _, e: compute_aggregate(e, e.values, make))
+
+
+def _reads_only_outer_values(e: BoundAggregate, scope: Scope) -> bool:
+    relations = [part.origin.relation for part in e.walk() if part.origin is not None]
+    has_values = bool(relations) or any(isinstance(part, BoundAggregate) and part is not e for part in e.walk())
+    return has_values and not any(relation is own for relation in relations for own in scope.relations)
 
 
 def check_no_window(node: exp.Expression) -> None:
@@ -82,7 +95,9 @@ def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope)
 
 
 def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
-    """Return the positions in GROUP BY of the arguments of GROUPING(). Raises 1111, 3602."""
+    """Return the positions in GROUP BY of the arguments of GROUPING(). Raises 1056, 1111, 1210, 3602."""
+    if scope.clause == "group statement":
+        raise mysql_error(1056, "GROUPING function")
     if scope.group is None or not scope.group.rollup:
         raise mysql_error(1111)
     numbers, grouped = [], [item for item, _ in scope.group.nodes]
@@ -91,7 +106,7 @@ def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
         named = [normalize_names(item, replace(scope, alias_first=False)) for item in candidates]
         matches = next((item for item in named if item in grouped), None)
         if matches is None:
-            raise mysql_error(3602, position)
+            raise mysql_error(1210, "GROUPING function") if argument.is_int else mysql_error(3602, position)
         numbers.append(grouped.index(matches))
     return numbers
 

@@ -11,7 +11,7 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.bind.operations.operators import make_logic
-from aurora_mysql.sql.bind.operations.subqueries import compare_with_query
+from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import (
@@ -33,6 +33,7 @@ from aurora_mysql.sql.bound_tree.operators import BoundComparison, BoundIn, Boun
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.parse.parentheses import row_items, unwrap
 from aurora_mysql.sql.parse.samples import REPETITION
+from aurora_mysql.sql.parse.trees import make_node
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     NONE,
@@ -75,6 +76,8 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
         if left is not None and (operator, sides[1].key) not in (("=", "any"), ("<>", "all")):
             raise mysql_error(1241, 1)
         return compare_with_query(binder, sides[1].key, operator, left or sides[:1], unwrap(sides[1].this), scope)
+    if all(isinstance(unwrap(side), exp.Query) for side in sides) and any(map(selects_several, sides)):
+        return compare_with_query(binder, "with_row", operator, sides[:1], unwrap(sides[1]), scope)
     for row, other, mirrored in ((left, sides[1], operator), (right, sides[0], _MIRRORED.get(operator, operator))):
         if isinstance(query := unwrap(other), exp.Query) and row is not None:
             return compare_with_query(binder, "with_row", mirrored, row, query, scope)
@@ -159,10 +162,14 @@ def _bind_in(binder: Binder, node: exp.In, scope: Scope) -> BoundExpr:
     context, left = binder.context, row_items(node.this)
     if (query := node.args.get("query")) is not None:
         return compare_with_query(binder, "in_query", "=", left or [node.this], unwrap(query), scope)
+    items = node.expressions
+    if left is not None and any(map(row_items, left)) and not long_lists.is_long_in(context, node):
+        rows = [_pair_items(left, row_items(item)) for item in items]
+        left, items = [a for a, _ in rows[0]], [make_node(exp.Tuple, expressions=[c for _, c in row]) for row in rows]
     subjects = [binder.bind(item, scope) for item in left or [node.this]]
     bind_list = _bind_value_list if left is None else _bind_row_list
     if not long_lists.is_long_in(context, node):
-        listed = binder.add_row_form(bind_list(binder, subjects, node.expressions, scope), _make_in)
+        listed = binder.add_row_form(bind_list(binder, subjects, items, scope), _make_in)
         return apply_repetition(listed, node.meta.get(REPETITION))
     e = long_lists.try_bind_in(context, node, subjects, scope)
     e = e or bind_list(binder, subjects, long_lists.expand_list(context, node), scope)

@@ -24,7 +24,9 @@ from aurora_mysql.sql.bound_tree.queries import BoundQuery, OutputColumn
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr
 from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.functions.builtins import is_volatile_call
 from aurora_mysql.sql.parse.parentheses import unwrap
+from aurora_mysql.sql.parse.trees import list_nodes
 from aurora_mysql.sql.plan.dependencies import resolve
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Operand
@@ -52,6 +54,27 @@ def _bind_scalar(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExp
     return binder.add_row_form(e, None if e.allows_several else lambda *_: tree.Scalar(e.type, query=rows))
 
 
+def selects_several(node: exp.Expression) -> bool:
+    """Return True if the query `node` lists several select items."""
+    while isinstance(node, exp.Subquery | exp.Paren | exp.SetOperation):
+        node = node.this
+    return isinstance(node, exp.Select) and len(node.expressions) > 1
+
+
+def _bind_row_item(binder: Binder, node: exp.Expression, scope: Scope, position: int, width: int) -> BoundExpr:
+    """Bind one column of a subquery that stands for a row. The subquery runs once for each of its columns."""
+    binder.context.check_repetitions()
+    query, rows = _bind_query(binder, node, scope, None)
+    if len(query.columns) != width:
+        raise mysql_error(1241, len(query.columns))
+    if any(map(is_volatile_call, list_nodes(node))):
+        raise unsupported("a nondeterministic subquery as the left row of a comparison")
+    t, source = query.columns[position].type, DerivedSource("", rows, width)
+    value = Select(sources=source, items=(ColumnRef(t, source=source, position=position),))
+    e = BoundSubquery("row_item", t.as_subquery_result(), query=query, position=position)
+    return binder.add_row_form(e, lambda *_: tree.Scalar(e.type, query=value))
+
+
 @binds(exp.Exists)
 def bind_exists(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
     query, rows = _bind_query(binder, unwrap(node.this if isinstance(node, exp.Exists) else node), scope, None)
@@ -67,18 +90,24 @@ def compare_with_query(
         if has_limit and isinstance(node, exp.Select | exp.SetOperation):
             raise unsupported("LIMIT & IN/ALL/ANY/SOME subquery")
         mark_merged(node)
-    query, rows = _bind_query(binder, node, scope, len(left))
-    e = BoundSubquery(
-        operation, types.BOOL, [binder.bind(item, scope) for item in left], query=query, operator=operator
+    may_be_row = len(left) == 1 and isinstance(unwrap(left[0]), exp.Query)
+    may_be_row = may_be_row and (
+        operation == "with_row" or (operator == "<>" if operation == "all" else operator == "=")
     )
+    query, rows = _bind_query(binder, node, scope, None if may_be_row else len(left))
+    if (width := len(query.columns)) > len(left):
+        args = [_bind_row_item(binder, unwrap(left[0]), scope, position, width) for position in range(width)]
+    else:
+        args = [binder.bind(item, scope) for item in left]
+    e = BoundSubquery(operation, types.BOOL, args, query=query, operator=operator)
     for arg, column in zip(e.args, query.columns, strict=True):
         check_comparison(binder.context, operator, arg, Operand(column.type))
-    if binder.context.written_value and binder.state is not None and scope is binder.state.scope:
+    if binder.context.written_value and binder.state is not None and scope is binder.state.scope and width == len(left):
         e.row_form = _supply_comparison(binder.state, e, left, node)
         return e
     if operation == "with_row":
         # Earlier versions accepted several rows for an equality.
-        e.allows_several = operator in ("=", "<=>") and not has_limit
+        e.allows_several = operator in ("=", "<=>") and not has_limit and not may_be_row
         return binder.add_row_form(
             e, partial(_compare_with_row, rows) if binder.context.plan_ctx.stores_values else None
         )

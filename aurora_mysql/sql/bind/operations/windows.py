@@ -10,6 +10,8 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bind.clauses.named_windows import UNNAMED, resolve_window
+from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.aggregates import (
     bind_aggregate_call,
     check_no_window,
@@ -23,6 +25,7 @@ from aurora_mysql.sql.bind.row_forms.dates import make_shift_opcode
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.sql.bound_tree.analysis import has_subquery
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge, SortItem
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm
@@ -46,8 +49,8 @@ def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> BoundExpr:
     if isinstance(node.this, exp.IgnoreNulls):
         raise unsupported("IGNORE NULLS")
     e = _bind_function(binder, node.this.this if isinstance(node.this, exp.RespectNulls) else node.this, scope)
-    partition, order, frame = _resolve_window(node, scope)
-    label = node.args["alias"].name if node.args.get("alias") else "<unnamed window>"
+    partition, order, frame = resolve_window(binder.context, node, scope)
+    label = node.args["alias"].name if node.args.get("alias") else UNNAMED
     if any(map(contains_window, (*partition, *order))):
         raise mysql_error(3595, label)
     e.partition = [binder.bind(one, scope) for one in partition]
@@ -58,6 +61,11 @@ def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> BoundExpr:
         _check_frame(frame, ordered, label)
         start, end = (_bind_edge(binder, frame, which, scope, label) for which in ("start", "end"))
         e.frame = Frame(str(frame.args["kind"]).upper(), start, end)
+        for distance in (edge.distance for edge in (start, end) if edge.distance and not edge.unit):
+            if e.frame.kind == "ROWS" and not distance.isdecimal():
+                binder.context.warn_extension(mysql_error(3586, label))
+            elif e.frame.kind == "RANGE" and ordered[0].type.kind == "date":
+                binder.context.warn_extension(mysql_error(3588, label))
     return binder.add_row_form(e, lambda _, e: _compute_window(e, scope))
 
 
@@ -69,6 +77,7 @@ def _bind_function(binder: Binder, node: exp.Expression, scope: Scope) -> BoundW
         args = [binder.bind(argument, scope) for argument in node.expressions]
         if len(args) < _MIN_ARGUMENTS.get(name, 0):
             raise mysql_error(1064, ")", 1)
+        _check_count(binder.context, name, args)
         t = _derive_window_type(binder.context.settings, name, args)
         return BoundWindow(name, t, args, block=scope.block, width=len(args))
     if name == "group_concat":
@@ -105,24 +114,11 @@ def _derive_window_type(settings: SessionSettings, name: str, args: Sequence[Bou
     return types.INT if t.kind == "bool" else t.without_declaration()
 
 
-def _resolve_window(node: exp.Window, scope: Scope) -> tuple[list[Any], list[Any], exp.Expression | None]:
-    """Return the PARTITION BY items, the ORDER BY items and the frame, also from named windows. Raises 3579."""
-    partition = list(node.args.get("partition_by") or [])
-    order = node.args.get("order")
-    frame = node.args.get("spec")
-    alias = node.args.get("alias")
-    seen: set[str] = set()
-    while alias is not None:
-        name = alias.name.lower()
-        named = scope.windows.get(name)
-        if named is None or name in seen:
-            raise mysql_error(3579, alias.name)
-        seen.add(name)
-        partition = partition or list(named.args.get("partition_by") or [])
-        order = order or named.args.get("order")
-        frame = frame or named.args.get("spec")
-        alias = named.args.get("alias")
-    return partition, [] if order is None else order.expressions, frame
+def _check_count(context: BindContext, name: str, args: Sequence[BoundExpr]) -> None:
+    """Warn if the number of rows or buckets is a value that MySQL refuses."""
+    for count in args[:1] if name == "ntile" else args[1:2]:
+        if not count.type.integral or (name == "nth_value" and count.origin is not None):
+            context.warn_extension(mysql_error(1210, name))
 
 
 def _check_frame(frame: exp.Expression, ordered: list[BoundExpr], label: str) -> None:
@@ -150,12 +146,17 @@ def _check_frame(frame: exp.Expression, ordered: list[BoundExpr], label: str) ->
 
 
 def _bind_edge(binder: Binder, frame: exp.Expression, which: str, scope: Scope, label: str) -> FrameEdge:
-    """Bind the "start" or "end" of a frame. Raises 1210 for an invalid distance, 3586 for a negative interval."""
+    """Bind the "start" or "end" of a frame. Raises 1210, 3586 or 3590 for an invalid distance."""
     node, side = frame.args.get(which), str(frame.args.get(f"{which}_side") or "CURRENT").upper()
     if node is None or isinstance(node, str):
         return FrameEdge(side)
     unit = unit_name(node.args["unit"]) if isinstance(node, exp.Interval) else ""
-    value = binder.context.pin(binder.bind(node.this if unit else node, scope))
+    e = binder.bind(node.this if unit else node, scope)
+    if e.type.kind == "null" or e.operation == "neg":
+        raise mysql_error(3586, label)
+    if has_subquery(e) or any(part.origin is not None for part in e.walk()):
+        raise mysql_error(3590, label)
+    value = binder.context.pin(e)
     is_number = "_" not in unit and unit != "SECOND"
     distance = str(value).strip() if is_number else str(value)
     # The lowering writes the number without quotes.
@@ -220,6 +221,7 @@ def _compute_bound(frame: Frame, edge: FrameEdge, order: Sequence[OrderTerm]) ->
         return sign * min(int(distance), MAX_FRAME_ROWS)
     key, sign = order[0].key, -sign if order[0].descends else sign
     if edge.unit:
+        require(key.type.kind != "time")
         return call(key.type, make_shift_opcode(edge.unit, sign), conversions.to_datetime(key), constant(int(distance)))
     require(key.type.numeric)
     step: Expr = tree.Constant(types.decimal(38, 0), value=sign * Decimal(distance))

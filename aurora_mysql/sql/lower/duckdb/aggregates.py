@@ -50,13 +50,16 @@ _DUCKDB_NAMES = {"std": "stddev_pop", "stddev": "stddev_pop", "variance": "var_p
 def _lower_aggregate(lowering: Lowering, node: BoundAggregate) -> str | TypedSql:
     block = lowering.names.blocks[node.block]
     block.aggregate_depth += 1
-    items = lowering.lower_args(node)
+    with lowering.builder.numbering_rows(block.row_number):
+        items = lowering.lower_args(node)
     block.aggregate_depth -= 1
-    if node.has_only_outer_columns:
+    # DuckDB gives an aggregate to the innermost query whose columns it has, or else to the one in which it stands.
+    is_displaced = not lowering.names.is_innermost(node.block) and all(part.origin is None for part in node.walk())
+    if node.has_only_outer_columns or is_displaced:
         row = block.local_row = block.local_row or lowering.builder.alias("l")
         items = [
-            e if e.is_literal else TypedSql(f"CASE WHEN {row}.present THEN {e.sql} END", e.type, collated=e.collated)
-            for e in items
+            TypedSql(f"CASE WHEN {row}.present THEN {e.sql} END", e.type, collated=e.collated)
+            for e in items or [TypedSql("1", types.INT)]
         ]
     if isinstance(node, GroupConcat):
         return _write_group_concat(node, items, block)
@@ -190,7 +193,7 @@ def _join_sorted_distinct(e: TypedSql, separator: str) -> str:
     if e.type.kind == "string" and not e.type.is_enum_or_set:
         order = f"create_sort_key({order}, 'ASC NULLS LAST')"  # A struct doesn't keep a collation.
     pairs = f"list_transform(list(DISTINCT {value}), lambda item_: {{key: {order}, text: {as_string(item)}}})"
-    texts = f"list_transform(list_sort({pairs}), lambda pair_: pair_.text)"
+    texts = f"list_transform(list_sort({pairs}), lambda pair_: pair_['text'])"
     return f"list_aggregate({texts}, 'string_agg', {text_literal(separator)})"
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 
 from aurora_mysql.engine.rows.case_stats import SingleCase
@@ -37,6 +39,9 @@ class Builder:
     assumed: set[SingleCase] = field(default_factory=set)
     #: While a window's ORDER BY is lowered, the expressions that identify its rows.
     row_identity: list[str] | None = None
+    #: The 0-based number of the current row, which selects the value of RAND(seed). If the clause has none, the
+    #: expressions that identify the row.
+    row_number: str | list[str] = "row_number() OVER () - 1"
     #: The condition of WHERE, ON or HAVING is being lowered.
     is_in_condition: bool = False
 
@@ -47,6 +52,14 @@ class Builder:
 
     def alias(self, prefix: str = "r") -> str:
         return f"{prefix}{next(self._aliases)}"
+
+    @contextmanager
+    def numbering_rows(self, number: str | list[str]) -> Iterator[None]:
+        outer, self.row_number = self.row_number, number
+        try:
+            yield
+        finally:
+            self.row_number = outer
 
     def param(self, source: ParamSource) -> str:
         """Register a bound value and return its placeholder."""

@@ -27,7 +27,7 @@ _SHORT_STRING_TYPES = frozenset(("char", "varchar", "binary", "varbinary", "enum
 
 def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
     """Return the value of a column as the session sees it."""
-    (sql, collated, key_sql, one_case), declared = lowering.names.columns[column], column.type.declared
+    (sql, collated, key_sql, one_case, _), declared = lowering.names.columns[column], column.type.declared
     e = TypedSql(sql, column.type, collated, key_sql, name=column.name, origin=column, one_case=one_case)
     lowering.record_table(column.relation)
     if collated and not is_implicit_collation(e.type.collation):
@@ -45,7 +45,7 @@ def read_column(lowering: Lowering, column: RelationColumn) -> TypedSql:
 def _lower_column(lowering: Lowering, node: BoundExpr) -> TypedSql:
     e = read_column(lowering, node.origin)
     if node.branch_scale is not None:
-        text = f"{lowering.names.relations[node.origin.relation].alias}.c{node.origin.text_position + 1}"
+        text = lowering.names.columns[node.origin].text_sql
         e.branch_text = BranchText(text, text)
     return e
 

@@ -84,7 +84,7 @@ class Subexpressions:
         if len(shared) == 1:  # without a struct DuckDB plans deep expressions in half the time
             names, value = {shared[0]: "shared_"}, self._sqls[shared[0]]
         else:
-            names = {one: f"shared_.v{index}" for index, one in enumerate(shared)}
+            names = {one: f"shared_['v{index}']" for index, one in enumerate(shared)}
             parts = (f"v{index}: {self._sqls[one]}" for index, one in enumerate(shared))
             value = f"{{{', '.join(parts)}}}"
         body = _PLACEHOLDER.sub(lambda mark: names.get(mark[0]) or self._sqls[mark[0]], sql)

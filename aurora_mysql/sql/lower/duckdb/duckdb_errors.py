@@ -34,7 +34,7 @@ def map_duckdb_error(error: duckdb.Error) -> MySQLError:
     explicit = _EXPLICIT_ERROR.search(text)
     if explicit is not None:
         values = (explicit[2], "expression") if explicit[1] == "1690" else (explicit[2],)
-        return mysql_error(int(explicit[1]), *values)
+        return mysql_error(int(explicit[1]), *values[: ERRORS[int(explicit[1])][1].count("%")])
     raised = _RAISED.search(text)
     if raised is not None and int(raised[1]) in ERRORS:
         number = int(raised[1])

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from aurora_mysql.sql.bound_tree.groups import BoundGrouping, GroupedColumn, GroupKey, RollupFlags
 from aurora_mysql.sql.bound_tree.tree import Block
-from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, group_key, needs_group_key
+from aurora_mysql.sql.lower.duckdb.comparison_keys import bytewise, collated_sql, group_key, needs_group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, round_to_display_scale, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import GroupSql
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm
 from aurora_mysql.sql.type_rules.collations import is_ci
 
 
@@ -33,8 +34,12 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
         first = f"CASE WHEN GROUPING({key}) = 0 THEN first({e.sql}) END" if grouping.rollup else f"first({e.sql})"
         group.values.append(TypedSql(first, e.type) if needs_group_key(e) else value)
         group.values[-1].facts = lowering.known[node].facts
+        if grouping.rollup:
+            group.totals_order += [SortTerm(f"GROUPING({key})"), SortTerm(sort_key(group.values[-1]))]
         if not (is_redundant := node.origin in grouping.redundant):
-            listed.append(key)
+            # DuckDB fails on a key that is an aggregate of an enclosing query. It is constant here.
+            is_outer = isinstance(node, GroupedColumn) and not grouping.rollup
+            listed.append("CAST(NULL AS VARCHAR)" if is_outer else key)
         if node.origin is not None:
             has_spellings = e.collated and is_collated and e.one_case is None and not grouping.rollup
             reads_first = is_redundant or has_spellings or needs_group_key(e)

@@ -13,7 +13,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.queries import CteKey
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql
-from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
 from aurora_mysql.sql.plan.joins import AccessPlanner
 
 
@@ -58,6 +58,8 @@ class ColumnSql(NamedTuple):
     collated: bool = False
     key_sql: str = ""
     one_case: SingleCase | None = None
+    #: The column with the text of the chosen branch (see `BranchScale`).
+    text_sql: str = ""
 
 
 @dataclass(slots=True)
@@ -70,8 +72,14 @@ class QueryNames:
     columns: dict[RelationColumn, ColumnSql] = field(default_factory=dict)
     #: The SQL of a CTE is what FROM reads.
     ctes: dict[CteKey, QuerySql] = field(default_factory=dict)
+    #: The SELECTs that are being lowered, outermost first.
+    open_blocks: list[tree.Block] = field(default_factory=list)
     #: A window in VALUES or in the ORDER BY of a set operation has no SELECT, and so no order of ties.
     blocks: dict[tree.Block, BlockSql] = field(default_factory=lambda: defaultdict(lambda: BlockSql(list, list)))
+
+    def is_innermost(self, block: tree.Block) -> bool:
+        """Return True unless a subquery of `block` is being lowered."""
+        return block not in self.open_blocks[:-1]
 
 
 @dataclass(slots=True)
@@ -81,6 +89,8 @@ class GroupSql:
     #: For each item, its DuckDB grouping key, and its value in a group.
     keys: list[str] = field(default_factory=list)
     values: list[TypedSql] = field(default_factory=list)
+    #: With ROLLUP, the order in which each total follows its groups.
+    totals_order: list[SortTerm] = field(default_factory=list)
     #: The value in a group of each column that is an item.
     columns: dict[RelationColumn, TypedSql] = field(default_factory=dict)
 
@@ -99,6 +109,10 @@ class BlockSql:
     #: The alias of an extra one-row table, or ''. An aggregate of this query that has only outer columns also reads
     #: that table, because DuckDB would otherwise compute the aggregate in the outer query.
     local_row: str = ""
+    #: Further tables of FROM, which compute the values that DuckDB refuses within OVER.
+    laterals: list[str] = field(default_factory=list)
+    #: `Builder.row_number` for GROUP BY and the arguments of aggregates.
+    row_number: str | list[str] = "0"
     #: The sort keys of the last ordered window, which order the result if there is no ORDER BY.
     window_order: Sequence[SortTerm] = ()
 
@@ -107,6 +121,12 @@ class BlockSql:
         if self.group is None or self.aggregate_depth:
             return self.list_row_keys()
         return [value.sql for value in self.group.values]
+
+    def list_window_input_order(self) -> Sequence[SortTerm]:
+        """Return the terms that sort the rows or the groups as they reach the windows."""
+        if self.group is None:
+            return self.list_read_order()
+        return self.group.totals_order or order_by_first_row(self.list_read_order())
 
     def write_read_order(self) -> str:
         """Return the ORDER BY clause, or '', for an order-sensitive aggregate that has none of its own."""

@@ -42,6 +42,13 @@ def _lower_scalar(lowering: Lowering, node: BoundSubquery) -> TypedSql:
     return TypedSql(f"({query.sql})", t, collated=query.columns[0].collated)
 
 
+@lowers("row_item")
+def _lower_row_item(lowering: Lowering, node: BoundSubquery) -> TypedSql:
+    query, alias = lowering.lower_query(node.query), lowering.builder.alias("v")
+    e = query.read_columns(alias)[node.position]
+    return TypedSql(f"(SELECT {e.sql} FROM ({query.sql}) AS {alias})", node.type, collated=e.collated)
+
+
 @lowers("in_query", "any", "all", "with_row")
 def _lower_comparison(lowering: Lowering, node: BoundSubquery) -> str:
     builder, op, query = lowering.builder, node.operator, lowering.lower_query(node.query)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.sql.bound_tree.analysis import has_subquery
+from aurora_mysql.sql.bound_tree.analysis import has_subquery, list_conjuncts
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
@@ -23,6 +23,7 @@ from aurora_mysql.sql.lower.duckdb.columns import convert_item, read_column
 from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, with_sql
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering
+from aurora_mysql.sql.lower.duckdb.staged_rows import stage_rows
 
 _COMPARISONS = frozenset(("eq", "neq", "lt", "lte", "gt", "gte"))
 _AGGREGATES = frozenset(("avg", "sum", "min", "max", "count"))
@@ -42,7 +43,7 @@ def try_window_rewrite(lowering: Lowering, select: BoundSelect, from_sql: str) -
     """Return a FROM clause that also applies WHERE, if that has exactly one such comparison and no other subquery."""
     if not isinstance(select.sources, BoundJoin) or (joins := _list_join_conditions(select.sources)) is None:
         return None
-    conditions = _list_conjuncts(select.where)
+    conditions = list_conjuncts(select.where)
     comparison = next(filter(has_subquery, conditions), None)
     if comparison is None or comparison.operation not in _COMPARISONS or len(comparison.args) != 2:
         return None
@@ -59,15 +60,12 @@ def try_window_rewrite(lowering: Lowering, select: BoundSelect, from_sql: str) -
     keys = [column for table in tables for column in _list_key(table) if column not in shared]
     if not (shared and keys and _can_use_windows(query.items[0], shared)):
         return None
-    if not _reads_same_rows([*rest, *joins], [*_list_conjuncts(query.where), *inner_joins], counterparts):
+    if not _reads_same_rows([*rest, *joins], [*list_conjuncts(query.where), *inner_joins], counterparts):
         return None
     lowering.known[subquery] = _lower_with_windows(lowering, query, counterparts, keys)
     where = " AND ".join(map(lowering.lower_condition, rest)) or "TRUE"
-    return _select_columns(lowering, tables, f"FROM {from_sql} WHERE {where} QUALIFY {lowering.lower(comparison).sql}")
-
-
-def _list_conjuncts(conditions: Sequence[BoundExpr]) -> list[BoundExpr]:
-    return [part for e in conditions for part in (_list_conjuncts(e.args) if e.operation == "and" else [e])]
+    rows = f"FROM {from_sql} WHERE {where} QUALIFY {lowering.lower(comparison).sql}"
+    return stage_rows(lowering, tables, rows, lowering.builder.alias("w"))
 
 
 def _list_join_conditions(sources: BoundJoin | BoundTable | None) -> list[BoundExpr] | None:
@@ -149,18 +147,3 @@ def _lower_with_windows(
             lowering.known[e] = with_sql(e, write_aggregate(lowering, e, lowering.lower_args(e), over))
     value = convert_item(lowering.lower(item), query.columns[0].type)
     return TypedSql(value.sql, value.type, collated=value.collated)
-
-
-def _select_columns(lowering: Lowering, tables: Sequence[BoundTable], rows: str) -> str:
-    """Return a derived table that selects the columns of `tables` from `rows`. Later clauses read them from it."""
-    alias, names, items = lowering.builder.alias("w"), lowering.names.columns, list[str]()
-
-    def select(sql: str) -> str:
-        items.append(f"{sql} AS c{len(items) + 1}")
-        return f"{alias}.c{len(items)}"
-
-    for table in tables:
-        for column in table.columns:
-            stored = names[column]
-            names[column] = stored._replace(sql=select(stored.sql), key_sql=stored.key_sql and select(stored.key_sql))
-    return f"(SELECT {', '.join(items)} {rows}) AS {alias}"

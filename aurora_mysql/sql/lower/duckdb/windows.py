@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from decimal import Decimal
 
+from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import MAX_FRAME_ROWS, BoundWindow, Frame, FrameEdge
 from aurora_mysql.sql.functions.scalar.intervals import MAX_YEARS
 from aurora_mysql.sql.lower.duckdb import zero_dates
@@ -14,7 +15,7 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, sort_key
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_integer, as_number, as_string
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import BlockSql
-from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, order_by_first_row, write_order_by
+from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.type_rules import types
 
 _BY_POSITION, _BY_FRAME_POSITION = ("row_number", "ntile", "lag", "lead"), ("first_value", "last_value", "nth_value")
@@ -27,18 +28,22 @@ _DAY_US = 86_400_000_000
 @lowers(BoundWindow, shares_operands=False)
 def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
     name, block = node.operation, lowering.names.blocks[node.block]
-    items = list(map(lowering.lower, node.args[: node.width]))
-    lowering.builder.row_identity = block.list_row_identity()
-    partition = list(map(lowering.lower, node.partition))
-    ordered = [lowering.lower(item.value) for item in node.order]
-    lowering.builder.row_identity = None
+    if not lowering.names.is_innermost(node.block):
+        raise mysql_error(3594, name)  # DuckDB would compute the window over the rows of the subquery.
+    identity, builder = block.list_row_identity(), lowering.builder
+    with builder.numbering_rows(block.row_number if block.group is None else identity):
+        items = list(map(lowering.lower, node.args[: node.width]))
+    outer_identity, builder.row_identity = builder.row_identity, identity
+    partition = [_lower_key(lowering, e, block) for e in node.partition]
+    ordered = [_lower_key(lowering, item.value, block) for item in node.order]
+    builder.row_identity = outer_identity
     terms = [SortTerm(_sort_key(e), item.descends) for e, item in zip(ordered, node.order, strict=True)]
     # MySQL sorts the rows for each window, and returns them in the order of the last one.
     block.window_order = [*(SortTerm(_sort_key(e)) for e in partition), *terms] or block.window_order
     frame = None if name in _BY_POSITION or name in _BY_RANK else node.frame
     keys, counts_rows = terms, frame is not None and frame.kind == "ROWS"
     if counts_rows or name in _BY_POSITION:
-        keys = [*terms, *_list_ties(block)]
+        keys = [*terms, *block.list_window_input_order()]
     elif frame is not None and (frame.start.distance, frame.end.distance) != (None, None):
         keys = [SortTerm(_range_key(ordered[0]), node.order[0].descends)]
     parts = [f"PARTITION BY {', '.join(map(group_key, partition))}"] if partition else []
@@ -53,7 +58,7 @@ def _lower_window(lowering: Lowering, node: BoundWindow) -> str:
     arguments = _write_arguments(node, items)
     if name in _BY_FRAME_POSITION and not counts_rows:
         # The ties must stay in the frame, so only the function sorts them.
-        arguments += write_order_by([*terms, *_list_ties(block)])
+        arguments += write_order_by([*terms, *block.list_window_input_order()])
     return f"{name}({arguments}){over}"
 
 
@@ -68,9 +73,16 @@ def _write_arguments(node: BoundWindow, items: list[TypedSql]) -> str:
     return items[0].sql if node.operation in _BY_FRAME_POSITION else ""
 
 
-def _list_ties(block: BlockSql) -> Sequence[SortTerm]:
-    """Return the terms that sort the rows or the groups which a window's own order leaves equal."""
-    return block.list_read_order() if block.group is None else order_by_first_row(block.list_read_order())
+def _lower_key(lowering: Lowering, node: BoundExpr, block: BlockSql) -> TypedSql:
+    """Lower an item of PARTITION BY or ORDER BY. DuckDB refuses a window there even inside a subquery."""
+    e = lowering.lower(node)
+    if not e.facts.has_subquery or ") OVER (" not in e.sql:
+        return e
+    if block.group is not None:
+        raise unsupported("a subquery with a window function in the window of a grouped query")
+    alias = lowering.builder.alias("k")
+    block.laterals.append(f"LATERAL (SELECT {e.sql} AS c1) AS {alias}")
+    return TypedSql(f"{alias}.c1", e.type, collated=e.collated)
 
 
 def _sort_key(e: TypedSql) -> str:

@@ -150,6 +150,8 @@ class BlockCompiler:
             stage = partial(self._group, stage, select.groups)
         if select.having:
             stage = partial(self._filter, stage)
+        if select.groups is not None and select.groups.order:
+            stage = partial(self._sort, stage, select.groups.order, 0)
         if select.windows:
             stage = partial(self._add_windows, stage)
         if self._sorts_last:

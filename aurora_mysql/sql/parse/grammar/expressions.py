@@ -86,6 +86,8 @@ class ExpressionGrammar(OperandGrammar):
             test = make_node(exp.Is, this=left, expression=value)
             return make_node(exp.Not, this=test) if is_negated else test
         if self.symbol in ("ALL", "ANY", "SOME") and self.peek() == "(":
+            if operator == "<=>":
+                self.refuse()
             word, query = self.advance().upper(), self.enclosed_query()
             query = make_node(exp.Subquery, this=query) if word == "ANY" else query
             right = make_node(exp.All if word == "ALL" else exp.Any, this=query)
@@ -129,7 +131,7 @@ class ExpressionGrammar(OperandGrammar):
 
     def _in(self, subject: Node) -> Node:
         values = self.parentheses()
-        if isinstance(values, exp.Subquery) and not isinstance(values.this, exp.Values):
+        if isinstance(values, exp.Subquery):
             return make_node(exp.In, this=subject, query=values)
         return make_node(exp.In, this=subject, expressions=values.expressions or [values.this])
 

@@ -81,6 +81,13 @@ def _reads_target(tokens: TokenWindow) -> FormWarning | None:
     return extension(1093, "A subquery on the target of an INSERT") if is_target else None
 
 
+def _into(tokens: TokenWindow) -> FormWarning | None:
+    is_nested = any(call not in ("", "(", "UNION", "ALL", "DISTINCT") for call in tokens.calls)
+    following = (word for word in tokens.words[tokens.index :] if word in ("UNION", "SELECT"))
+    is_misplaced = tokens[1].startswith("@") and (is_nested or next(following, "") == "UNION")
+    return extension(3954, "INTO in a subquery or before UNION") if is_misplaced else None
+
+
 def _default(tokens: TokenWindow) -> FormWarning | None:
     is_call = tokens.defines_table and tokens[1].isidentifier() and tokens[2] == "("
     is_standard = tokens[1] in _CURRENT_TIME
@@ -109,6 +116,7 @@ RULES: dict[str, Rule] = {
     "AS": _alias,
     "FROM": _reads_target,
     "JOIN": _reads_target,
+    "INTO": _into,
     "DEFAULT": _default,
     "PERSISTENT": _persistent,
     "TYPE": _table_type,

@@ -35,6 +35,6 @@ def _build_expansion(start: str, words: str, terms: str, rows: str, own_words: s
     counts = f"SELECT w, count(*) AS n FROM ({words}) WHERE w IN ({words} WHERE len({terms}) > 0) GROUP BY w"
     weight = f"pow(log10(CASE WHEN n = {rows} THEN 1.0001 ELSE {rows} / n END), 2)"
     weights = f"({start} SELECT map_from_entries(list(row(w, {weight}))) FROM ({counts}))"
-    total = "list_sum(list_transform(ft_.words, lambda w: ft_.weights[w]))"
+    total = "list_sum(list_transform(ft_['words'], lambda w: ft_['weights'][w]))"
     row = f"{{'words': {own_words}, 'weights': {weights}}}"
     return f"CAST(CAST(COALESCE(list_transform([{row}], lambda ft_: {total})[1], 0) AS FLOAT) AS DOUBLE)"

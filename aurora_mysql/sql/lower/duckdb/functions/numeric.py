@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
+from aurora_mysql.sql.bound_tree.analysis import is_random_sequence
 from aurora_mysql.sql.lower.duckdb import duckdb_forms
 from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
@@ -125,16 +126,22 @@ def _round_decimal_sql(n: TypedSql, places: int, *, half: bool) -> str:
 
 @lowers_call("rand")
 def _lower_rand(call: SqlCall) -> str:
-    if call.builder.row_identity is not None:
-        # DuckDB can't sort a window by a volatile expression, so hash the row instead.
-        seed = as_integer(call.args[0]) if call.args else call.builder.param(_random_seed)
-        return f"(hash({', '.join([*call.builder.row_identity, seed])}) / 18446744073709551616)"
+    number = call.builder.row_number if call.builder.row_identity is None else call.builder.row_identity
     if not call.args:
+        if call.builder.row_identity is not None:  # DuckDB can't sort a window by a volatile expression.
+            return _hash_row([*call.builder.row_identity, call.builder.param(_random_seed)])
         call.lowering.facts.is_random = True
         return "random()"
-    literal = call.args[0].constant
-    seed = as_integer(call.args[0]) if isinstance(literal, str | bytes | None) else f"CAST({int(literal)} AS BIGINT)"
-    return f"my_rand_seed({seed}, {'0' if literal is None else 'row_number() OVER () - 1'})"
+    seed = f"coalesce({as_integer(call.args[0])}, 0)"
+    if not isinstance(literal := call.args[0].constant, str | bytes | None):
+        seed = f"CAST({int(literal) % 2**32} AS BIGINT)"
+    if not is_random_sequence(call.node):
+        return f"my_rand_seed({seed}, 0)"
+    return f"my_rand_seed({seed}, {number})" if isinstance(number, str) else _hash_row([*number, seed])
+
+
+def _hash_row(values: list[str]) -> str:
+    return f"(hash(hash({', '.join(values)})) / 18446744073709551616)"
 
 
 def _random_seed(_: Any, __: Any) -> int:

@@ -77,7 +77,7 @@ def list_ties(lowering: Lowering, select: BoundSelect, block: BlockSql) -> list[
 
 def _sort_totals(block: BlockSql) -> list[SortTerm]:
     assert block.group is not None
-    return [SortTerm(part) for key in block.group.keys for part in (f"GROUPING({key})", key)]
+    return list(block.group.totals_order)
 
 
 def export_order(terms: Sequence[SortTerm]) -> tuple[list[str], list[SortTerm]]:

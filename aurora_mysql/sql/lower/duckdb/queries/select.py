@@ -9,9 +9,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
-from aurora_mysql.sql.bound_tree.analysis import has_subquery, is_random
+from aurora_mysql.errors import unsupported
+from aurora_mysql.sql.bound_tree.analysis import has_random_sequence, has_subquery, is_random, list_conjuncts
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
-from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow
+from aurora_mysql.sql.bound_tree.groups import BoundAggregate, BoundWindow, GroupKey
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.bound_tree.queries import BoundSelect, SortKey, StoredTable, list_tables
 from aurora_mysql.sql.lower.duckdb.columns import convert_item
@@ -19,7 +20,7 @@ from aurora_mysql.sql.lower.duckdb.comparison_keys import group_key, has_matchin
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_string
 from aurora_mysql.sql.lower.duckdb.grouping import lower_group_by
 from aurora_mysql.sql.lower.duckdb.lowering import SUBQUERY_NODES, Lowering
-from aurora_mysql.sql.lower.duckdb.names import BlockSql, ColumnSql, QueryNames, QuerySql
+from aurora_mysql.sql.lower.duckdb.names import BlockSql, ColumnSql, QuerySql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, write_order_by
 from aurora_mysql.sql.lower.duckdb.queries.order import (
     export_order,
@@ -31,25 +32,30 @@ from aurora_mysql.sql.lower.duckdb.queries.order import (
     write_count,
     write_limit,
 )
-from aurora_mysql.sql.lower.duckdb.queries.tables import lower_sources
+from aurora_mysql.sql.lower.duckdb.queries.tables import list_row_keys, lower_sources
+from aurora_mysql.sql.lower.duckdb.staged_rows import stage_rows
 from aurora_mysql.sql.lower.duckdb.window_rewrite import try_window_rewrite
 
 #: DuckDB's time to plan a sort is quadratic in its columns: about 0.1 s for this many.
 _MAX_SORTED_COLUMNS = 1_000
+#: DuckDB allows no window in the arguments of these nodes.
+_ROW_READERS = BoundAggregate, BoundWindow, GroupKey
 
 
 def lower_select(lowering: Lowering, select: BoundSelect) -> QuerySql:
-    block = BlockSql(partial(list_read_order, lowering, select), partial(_list_row_keys, lowering.names, select))
+    block = BlockSql(partial(list_read_order, lowering, select), partial(list_row_keys, lowering.names, select.sources))
     lowering.names.blocks[select.reads.block] = block
+    lowering.names.open_blocks.append(select.reads.block)
     try:
-        writer = _SelectWriter(lowering, select, block)
-        return writer.write_distinct() if select.is_distinct else writer.write_all()
+        with lowering.builder.numbering_rows("0"):
+            writer = _SelectWriter(lowering, select, block)
+            return writer.write_distinct() if select.is_distinct else writer.write_all()
     finally:
-        del lowering.names.blocks[select.reads.block]  # its callbacks would form a reference cycle
+        del lowering.names.blocks[lowering.names.open_blocks.pop()]  # its callbacks would form a reference cycle
 
 
-def _list_row_keys(names: QueryNames, select: BoundSelect) -> list[str]:
-    return [names.columns[c].sql for table in list_tables(select.sources) for c in table.columns if c.identifies_row]
+def _write_row_number(terms: Sequence[SortTerm]) -> str:
+    return f"row_number() OVER ({write_order_by(terms).lstrip()}) - 1"
 
 
 def _writes_aggregate(e: BoundExpr, select: BoundSelect) -> bool:
@@ -65,26 +71,58 @@ class _SelectWriter:
 
     def __init__(self, lowering: Lowering, select: BoundSelect, block: BlockSql) -> None:
         self._lowering, self._select, self._block = lowering, select, block
-        self._from, self._where = self._lower_rows()
+        self._from, self._where = lower_sources(lowering, select.sources), list[str]()
+        self._lower_where()
+        later = [*select.items, *select.having, *(key.value for key in select.order)]
+        draws = list(filter(has_random_sequence, [*later, *(select.group.keys if select.group else ())]))
+        if any(isinstance(e, _ROW_READERS) and has_random_sequence(e) for root in draws for e in root.walk()):
+            self._number_rows()
         self._group_by = "" if select.group is None else lower_group_by(lowering, select.reads.block, select.group)
+        if draws and self._from and (select.group or block.row_number == "0" or self._where):
+            lowering.builder.row_number = _write_row_number(block.list_window_input_order())
         self._values = list(map(lowering.lower, select.items))
         self._items, self._columns = self._convert_items()
         if select.group is not None and not any(_writes_aggregate(e, select) for e in select.items):
             self._group_by = self._group_by or " GROUP BY ()"
-        self._having = list(map(lowering.lower_condition, select.having))
+        self._having, self._qualify = self._lower_having()
         self._level = self._list_level_items()
         #: The sort keys that a DISTINCT query must select besides its items.
         self._hidden: list[SortTerm] = []
 
-    def _lower_rows(self) -> tuple[str, list[str]]:
+    def _lower_where(self) -> None:
         lowering, select = self._lowering, self._select
-        sources = lower_sources(lowering, select.sources)
-        rewritten = try_window_rewrite(lowering, select, sources) if lowering.builder.optimistic else None
-        conditions = [] if rewritten else list(map(lowering.lower_condition, select.where))
+        if any(map(has_random_sequence, select.where)):
+            for condition in list_conjuncts(select.where):
+                if has_random_sequence(condition):
+                    self._number_rows()
+                self._where.append(lowering.lower_condition(condition))
+        elif lowering.builder.optimistic and (rewritten := try_window_rewrite(lowering, select, self._from)):
+            self._from = rewritten
+        else:
+            self._where = list(map(lowering.lower_condition, select.where))
         if select.outer_row:
             # DuckDB runs a subquery once, unless it refers to the outer row.
-            conditions.append(f"hash({', '.join(lowering.lower(e).sql for e in select.outer_row)}) IS NOT NULL")
-        return rewritten or sources, conditions
+            self._where.append(f"hash({', '.join(lowering.lower(e).sql for e in select.outer_row)}) IS NOT NULL")
+
+    def _number_rows(self) -> None:
+        """Number the rows that meet the conditions so far, because RAND(seed) advances only for those."""
+        if not self._from:
+            return
+        lowering, alias = self._lowering, self._lowering.builder.alias("n")
+        rows = f"FROM {self._from} WHERE {' AND '.join(self._where) or 'TRUE'}"
+        number = f"{_write_row_number(self._block.list_read_order())} AS nth"
+        self._from, self._where = stage_rows(lowering, list_tables(self._select.sources), rows, alias, number), []
+        lowering.builder.row_number = self._block.row_number = f"{alias}.nth"
+
+    def _lower_having(self) -> tuple[list[str], list[str]]:
+        """Return the conditions for HAVING, and for QUALIFY those that need a window to number the rows."""
+        lowering, select = self._lowering, self._select
+        if not any(map(has_random_sequence, select.having)):
+            return list(map(lowering.lower_condition, select.having)), []
+        if select.reads.windows:
+            raise unsupported("RAND(seed) in HAVING together with window functions")
+        # DuckDB requires a window in QUALIFY, and the numbers of RAND(seed) within an aggregate aren't one.
+        return [], [*map(lowering.lower_condition, select.having), "row_number() OVER () > 0"]
 
     def _convert_items(self) -> tuple[list[str], list[TypedSql]]:
         select, builder, items, columns = self._select, self._lowering.builder, [], []
@@ -111,13 +149,14 @@ class _SelectWriter:
     def _write_clauses(self) -> str:
         """Return the clauses from FROM to HAVING."""
         group, local_row = self._select.group, self._block.local_row
-        sources = ", ".join(filter(None, (self._from, local_row and f"(SELECT TRUE AS present) AS {local_row}")))
+        local_table = local_row and f"(SELECT TRUE AS present) AS {local_row}"
+        sources = ", ".join(filter(None, (self._from, local_table, *self._block.laterals)))
         where = " AND ".join(self._where if group else [*self._where, *self._having])
         having = " AND ".join(self._having if group else ())
         if group is not None and group.rollup:  # an empty input has no total row
             having = f"({having or 'TRUE'}) AND count(*) > 0"
         parts = (" FROM ", sources), (" WHERE ", where), ("", self._group_by), (" HAVING ", having)
-        return "".join(keyword + sql for keyword, sql in parts if sql)
+        return "".join(keyword + sql for keyword, sql in (*parts, (" QUALIFY ", " AND ".join(self._qualify))) if sql)
 
     def write_all(self) -> QuerySql:
         """Write a query without DISTINCT."""
@@ -180,7 +219,7 @@ class _SelectWriter:
         if select.limit is None or not select.is_independent or not any(map(has_subquery, select.items)):
             return ""
         keys = [*(key.value for key in select.order), *(select.group.keys if select.group else ())]
-        if select.reads.windows or any(has_subquery(e) or is_random(e) for e in keys):
+        if select.reads.windows or self._qualify or any(has_subquery(e) or is_random(e) for e in keys):
             return ""
         place = f"row_number() OVER ({write_order_by([term.inline(self._items) for term in terms]).lstrip()})"
         skipped = 0 if select.offset is None else write_count(builder, select.offset)
@@ -215,7 +254,8 @@ class _SelectWriter:
             value, columns = key.from_items
             for column, e in zip(columns, self._columns, strict=True):
                 lowering.names.columns[column] = ColumnSql(f"distinct_rows.{e.sql}", e.collated)
-            return SortTerm(sort_key(lowering.lower(value)), key.descends)
+            with lowering.builder.numbering_rows(_write_row_number(())):
+                return SortTerm(sort_key(lowering.lower(value)), key.descends)
         term = lower_sort_key(lowering, key)
         if key.position is None:
             return self._hide(term)
@@ -231,7 +271,8 @@ class _SelectWriter:
     def _write_distinct_on(self) -> str:
         """Return the DISTINCT ON clause that compares the select items as MySQL does."""
         keys = []
-        for number, e in enumerate(self._values, 1):
+        for number, (value, column) in enumerate(zip(self._values, self._select.columns, strict=True), 1):
+            e = convert_item(value, column.type)
             # DuckDB refuses a bare literal here, even with COLLATE.
             if e.origin is None and has_matching_collation(e) and not (e.collated or needs_group_key(e)):
                 keys.append(str(number))

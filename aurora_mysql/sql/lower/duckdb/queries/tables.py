@@ -8,6 +8,7 @@ from aurora_mysql.catalog.collations.keys import is_language_collation, pads_spa
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.sql.bound_tree.analysis import has_random_sequence
 from aurora_mysql.sql.bound_tree.queries import (
     BoundJoin,
     BoundTable,
@@ -16,6 +17,7 @@ from aurora_mysql.sql.bound_tree.queries import (
     JsonTable,
     StoredTable,
     SystemTableRead,
+    list_tables,
 )
 from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, text_literal
@@ -43,7 +45,10 @@ def _lower_join(lowering: Lowering, join: BoundJoin) -> str:
     left, right = lower_sources(lowering, join.left), lower_sources(lowering, join.right)
     conditions = [operators.compare(lowering.builder, "=", lowering.lower(a), lowering.lower(c)) for a, c in join.using]
     if join.on is not None:
-        conditions.append(lowering.lower_condition(join.on))
+        with lowering.builder.numbering_rows(
+            list_row_keys(lowering.names, join) if has_random_sequence(join.on) else []
+        ):
+            conditions.append(lowering.lower_condition(join.on))
     if not conditions and not join.side:
         return f"({left} CROSS JOIN {right})"
     keyword = f"{join.side} JOIN" if join.side else "JOIN"
@@ -71,7 +76,12 @@ def name_columns(names: QueryNames, table: BoundTable, query: QuerySql, relation
     """Record that `table` is the result of `query` under the alias of `relation`."""
     names.relations[table.relation] = relation
     for column, e in zip(table.columns, query.columns, strict=True):
-        names.columns[column] = ColumnSql(f"{relation.alias}.{e.sql}", e.collated, one_case=e.one_case)
+        text = "" if column.text_position is None else f"{relation.alias}.c{column.text_position + 1}"
+        names.columns[column] = ColumnSql(f"{relation.alias}.{e.sql}", e.collated, one_case=e.one_case, text_sql=text)
+
+
+def list_row_keys(names: QueryNames, sources: BoundJoin | BoundTable | None) -> list[str]:
+    return [names.columns[c].sql for table in list_tables(sources) for c in table.columns if c.identifies_row]
 
 
 @identity_cache(entries=256)
