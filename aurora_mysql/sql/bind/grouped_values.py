@@ -63,6 +63,7 @@ def check_grouping(e: BoundExpr, owner: Scope, node: exp.Column | None = None) -
     """Apply ONLY_FULL_GROUP_BY to a column of `owner`, and return its value in a group. Raises 1054, 1055, 1140."""
     group, column = owner.group, e.origin
     if group is None or owner.aggregate_depth:
+        owner.has_ungrouped_reads |= owner.accepts_aggregate
         return e
     value = GroupedColumn("grouped_column", e.type, (e,), block=owner.block, name=e.name, row_form=e.row_form)
     if column in group.bound.redundant:

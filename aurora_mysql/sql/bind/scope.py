@@ -123,6 +123,8 @@ class Scope:
     #: Above zero while the arguments of an aggregate are bound.
     aggregate_depth: int = 0
     aggregates_allowed: bool = False
+    #: A clause after GROUP BY has read a column while the query had no groups.
+    has_ungrouped_reads: bool = False
     #: The position of the current item, for error messages.
     item_number: int = 0
     windows: dict[str, exp.Window] = field(default_factory=dict)

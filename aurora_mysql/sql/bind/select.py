@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses import stateful_select
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
-from aurora_mysql.sql.bind.clauses.grouping import bind_grouping
+from aurora_mysql.sql.bind.clauses.grouping import bind_grouping, only_full_group_by
 from aurora_mysql.sql.bind.clauses.named_windows import define_windows
 from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit
 from aurora_mysql.sql.bind.clauses.row_order import bind_select_order, complete_order, sort_totals
@@ -50,9 +50,12 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
     scope.entries = list_entries(queries, node, scope)
     determined_outputs = bind_grouping(binder, node, scope)
     scope.aggregates_allowed = True
-    items, columns = bind_items(queries, node, scope)
-    having, row_having = _bind_having(binder, node, scope, is_split=state is not None)
-    order, row_order = bind_select_order(binder, node, scope, items, columns)
+    while True:
+        items, columns = bind_items(queries, node, scope)
+        having, row_having = _bind_having(binder, node, scope, is_split=state is not None)
+        order, row_order = bind_select_order(binder, node, scope, items, columns)
+        if not _restart_as_aggregate(binder, scope):
+            break
     group, limits = scope.group, node.meta.get(COUNTED_LIMITS, node.args)
     row_items = tuple(map(bind_item, items, columns))
     totals = sort_totals(group.bound) if group is not None and group.rollup and scope.window_calls else ()
@@ -96,6 +99,19 @@ def bind_select(queries: QueryBinder, node: exp.Select, parent: Scope | None) ->
         context.plan_ctx.track_temporary(select).determined_outputs = determined_outputs
     select_shown_texts(select, node, queries.planner)
     return select
+
+
+def _restart_as_aggregate(binder: Binder, scope: Scope) -> bool:
+    """Reset the scope and return True if a subquery has made the query aggregate after it read single rows."""
+    context = binder.context
+    if scope.group is None or not scope.has_ungrouped_reads:
+        return False
+    if context.calls or context.sleeps or binder.state is not None:
+        return False  # Each binding would add their effects.
+    context.check_repetitions()
+    scope.group.strict, context.has_null_rows = only_full_group_by(context.plan_ctx), True
+    scope.has_ungrouped_reads, scope.items, scope.aliases, scope.aggregates, scope.window_calls = False, {}, {}, [], []
+    return True
 
 
 def _bind_from(queries: QueryBinder, node: exp.Select, scope: Scope) -> BoundJoin | BoundTable | None:

@@ -40,7 +40,7 @@ def bind_select_order(
         scope.clause, named = "order clause", [(e, column.name) for e, column in zip(items, columns, strict=True)]
         if group is not None and group.implicit:
             group.strict = False  # a single row needs no sort, but the names must resolve
-            bind_order(binder, order, scope, named, is_distinct=is_distinct)
+            bind_order(binder, order, scope, named)
         elif node is not binder.queries.top and _is_order_optional(node):
             # MySQL drops this clause before it applies ONLY_FULL_GROUP_BY.
             scope.group = group and replace(group, strict=False)

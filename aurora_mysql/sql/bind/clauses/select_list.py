@@ -73,6 +73,7 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
             if not node.meta.get(NAMELESS):
                 record_column_read(context.plan_ctx, column.relation, column.name, STARRED, clause=scope.clause)
             e = bind_column(context, column)
+            scope.has_ungrouped_reads |= scope.group is None
             e = read_branch_text(e, column) if scope.group is None else check_grouping(e, scope)
             out = describe_item(name, e, merged=is_exact)
         else:

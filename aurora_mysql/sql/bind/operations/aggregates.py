@@ -49,7 +49,8 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
     is_outer = owner is not scope and owner.accepts_aggregate
     if is_outer:
         # It aggregates the rows of the outer query whose columns it refers to.
-        scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False)
+        number = int(owner.clause == "order clause")
+        scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False, order_number=number)
     if not scope.accepts_aggregate:
         raise mysql_error(1111)
     if owner is not scope and SqlMode.ANSI in binder.context.settings.sql_mode:
