@@ -25,7 +25,8 @@ def bind_column(context: BindContext, column: RelationColumn) -> BoundExpr:
         value = tree.Unsupported(column.type)
     elif column.is_converted_from_utc(context.settings):
         value = to_local(value, context.settings)
-    return BoundExpr("column", column.type, name=column.name, origin=column, row_form=value)
+    explicit = column.computed_by is not None and column.computed_by.is_explicit and column.type.kind == "string"
+    return BoundExpr("column", column.type, name=column.name, origin=column, row_form=value, explicit=explicit)
 
 
 def bind_stored_column(column: RelationColumn) -> BoundExpr:

@@ -38,6 +38,7 @@ from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
 _Node = TypeVar("_Node", bound=BoundExpr)
 #: DuckDB runs a statement with more nodes.
@@ -84,6 +85,8 @@ class ExpressionBinder:
 
     def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], tree.Expr] | None) -> _Node:
         """Give `e` the row form that `rule` returns. Without a rule for its operands, DuckDB computes the node."""
+        if e.args and e.args[0].type.literal_charset and (conflict := find_literal_conflict(e.args, e.operation)):
+            self.context.warn_extension(conflict)
         if self.context.node_count < _MAX_ROW_FORMS:
             try:
                 value = self._leave_to_duckdb(e) if rule is None else rule(self.context, e)

@@ -45,7 +45,9 @@ def set_origin(out: OutputColumn, e: BoundExpr, group: Grouping | None, *, is_ma
     if inner is not None and inner.is_complete:
         source, is_materialized = inner.source, is_materialized or inner.is_materialized
         out.alias = e.origin.relation.alias
-    out.origin = ColumnOrigin(value, out.nullable, source=source, is_materialized=is_materialized)
+    out.origin = ColumnOrigin(
+        value, out.nullable, source=source, is_materialized=is_materialized, is_explicit=e.explicit
+    )
 
 
 def set_union_origin(plan_ctx: PlanContext, out: OutputColumn, sides: Sequence[OutputColumn]) -> None:
@@ -57,7 +59,7 @@ def set_union_origin(plan_ctx: PlanContext, out: OutputColumn, sides: Sequence[O
     if len(items) > _MAX_UNION_ITEMS:
         items = [max(items, key=Lengths().chars) if t.textual else TrimmedItem("column", t)]
     union, out.nullable = TrimmedItem("union", t, items), any(side.nullable for side in sides)
-    out.origin = ColumnOrigin(union, out.nullable, is_materialized=True)
+    out.origin = ColumnOrigin(union, out.nullable, is_materialized=True, is_explicit=any(s.is_explicit for s in sides))
     has_float_text = t.kind == "string" and any(side.type.kind == "float" for side in sides)
     if t.kind == "binary" and t.declared is None:
         definition = define_result_column(out)

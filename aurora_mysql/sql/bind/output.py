@@ -65,6 +65,9 @@ def bind_item(e: BoundExpr, out: OutputColumn) -> tree.Expr:
 def unify_columns(plan_ctx: PlanContext, name: str, sides: list[OutputColumn]) -> OutputColumn:
     """Return the result column of a set operation. Raises 1271 for conflicting collations."""
     t = unify_types(plan_ctx.settings, [s.type for s in sides])
+    if t.kind == "string" and len(named := {s.type.collation for s in sides if s.is_explicit}) == 1:
+        is_converted = any(s.type.collation not in named for s in sides)
+        t = replace(t, collation=named.pop(), conflict=False, coercible=False, irregular=t.irregular or is_converted)
     if t.conflict:
         raise mysql_error(1271, "UNION")
     if all(s.type == sides[0].type for s in sides):

@@ -48,6 +48,10 @@ class OutputColumn:
     drops_enum_index: bool = False
     origin: ColumnOrigin | None = None
 
+    @property
+    def is_explicit(self) -> bool:
+        return self.origin is not None and self.origin.is_explicit and self.type.kind == "string"
+
     def max_chars(self) -> int:
         """Return the maximum length of the values, with the literals that the query was planned with."""
         return UNBOUNDED_CHARS if self.origin is None else Lengths().chars(self.origin.value)

@@ -31,6 +31,8 @@ class ColumnOrigin:
     source: tuple[Column, Table] | None = None
     #: MySQL would read the column from a temporary table.
     is_materialized: bool = False
+    #: The collation comes from a COLLATE clause.
+    is_explicit: bool = False
 
 
 @dataclass(slots=True, eq=False)

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import reduce
 
+from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.collations.keys import (
     is_accent_sensitive,
     is_binary_collation,
     is_case_sensitive,
     is_language_collation,
 )
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
@@ -27,6 +29,8 @@ CONNECTION_COLLATION = "utf8mb4_0900_ai_ci"
 #: literals and non-strings.
 EXPLICIT, NONE, IMPLICIT, SYSCONST, COERCIBLE = range(5)
 _NAMES = {EXPLICIT: "EXPLICIT", NONE: "NONE", IMPLICIT: "IMPLICIT", SYSCONST: "SYSCONST", COERCIBLE: "COERCIBLE"}
+#: These functions convert their other operands to the character set of the searched string.
+_CONVERTS_OPERANDS = frozenset(("locate", "instr", "field", "replace", "trim"))
 
 
 def coercibility_of(e: Typed) -> int:
@@ -44,6 +48,9 @@ def coercibility_of(e: Typed) -> int:
 def combine_collations(operands: Sequence[Typed], connection: str) -> tuple[str, int]:
     """Return the collation and coercibility of `operands` combined. The coercibility is NONE if they conflict."""
     combined: tuple[str, int] | None = None
+    if len({e.type.collation for e in operands if e.explicit}) > 1:
+        # The COLLATE inside a view or derived table gives way to another, where MySQL reports a conflict.
+        operands = [Operand(e.type) if e.explicit and e.origin is not None else e for e in operands]
     if any(e.type.coercible for e in operands):
         # A literal gives way to the collation of a function's result, where MySQL may report a conflict.
         operands = [e for e in operands if e.type.coercible or coercibility_of(e) != COERCIBLE]
@@ -91,7 +98,7 @@ def is_irregular(e: Typed) -> bool:
 
 def collation_of(a: Typed, c: Typed) -> str | None:
     """Return the collation of a comparison: COLLATE takes precedence, then columns, then literals."""
-    for side in (a, c):
+    for side in (a, c) if a.origin is None else (c, a):
         if side.explicit:
             return side.type.collation
     sides = [s.type for s in (a, c) if s.type.kind == "string" and not s.is_literal]
@@ -118,6 +125,20 @@ def check_mix(settings: SessionSettings, operands: Sequence[Typed], operation: s
     """Raise an illegal-mix-of-collations error if all `operands` are strings and their collations conflict."""
     if len(operands) > 1 and all(e.type.kind == "string" for e in operands):
         comparison_collation(operands, operation, settings.collation_connection)
+
+
+def find_literal_conflict(operands: Sequence[Typed], operation: str) -> MySQLError | None:
+    """Return MySQL's error for literals of incompatible character sets, which are combined as Unicode here."""
+    charsets = [e.type.literal_charset for e in operands]
+    if operation in _CONVERTS_OPERANDS or operation.startswith("json"):
+        return None
+    if len(set(charsets)) < 2 or None in charsets or any(e.type.collation for e in operands):
+        return None
+    named = [(CHARSETS[str(charset)].default_collation, COERCIBLE) for charset in charsets]
+    if reduce(merge_collations, named)[1] != NONE:
+        return None
+    details = [x for name, level in named for x in (name, _NAMES[level])] if len(named) <= 3 else []
+    return mysql_error({2: 1267, 3: 1270}.get(len(named), 1271), *details, operation)
 
 
 def as_searched(e: Typed) -> Typed:

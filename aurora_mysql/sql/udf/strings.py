@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 
+from aurora_mysql.catalog.collations.folded_keys import get_fold_table
 from aurora_mysql.catalog.collations.keys import (
     collation_key,
     find_collator,
@@ -63,6 +64,8 @@ def weight_string(text: str, collation: str, length: int) -> bytes:
         return get_table_collation(collation).weight_string(text)
     if collation in _BINARY_WEIGHT_BYTES:
         return b"".join([ord(char).to_bytes(4, "big")[-_BINARY_WEIGHT_BYTES[collation] :] for char in text])
+    if collation == "latin1_swedish_ci":
+        return text.translate(get_fold_table(collation)).encode("cp1252", "replace").upper()
     return collation_key(text, collation).encode()
 
 

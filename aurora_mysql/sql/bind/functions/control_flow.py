@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.operations.branches import bind_coalesce, unify_branches
@@ -30,9 +31,17 @@ def forward_argument(e: FunctionCall, arg: BoundExpr) -> FunctionCall:
     return FunctionCall(e.operation, arg.type, e.args, keywords=e.keywords, **facts)
 
 
-binds_call("name_const")(lambda _, e: forward_argument(e, e.args[1]))
 binds_call("coalesce", "ifnull")(lambda binder, e: bind_coalesce(binder, e.operation, e.args))
 row_rule("isnull")(lambda _, e: is_null(e.values[0]))
+
+
+@binds_call("name_const")
+def _bind_name_const(binder: Binder, e: FunctionCall) -> BoundExpr:
+    if not all(
+        part.is_literal or part.operation in ("neg", "collate", "introducer") for a in e.args for part in a.walk()
+    ):
+        binder.context.warn_extension(mysql_error(1210, "NAME_CONST"))
+    return forward_argument(e, e.args[1])
 
 
 @binds_call("nullif")

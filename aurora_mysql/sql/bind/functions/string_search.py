@@ -11,7 +11,14 @@ from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import has_plain_ascii
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, convert_arguments, make_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import (
+    binds_call,
+    binds_syntax,
+    build_declared,
+    convert_arguments,
+    make_call,
+    row_rule,
+)
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import compare, to_compared_text
@@ -70,6 +77,21 @@ def _build_search(context: BindContext, e: FunctionCall) -> Expr:
     if needs_python:
         return tree.PythonCall(e.type, (needle, text, start), function=fallback)
     return call(e.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
+
+
+@binds_call("substring_index")
+def _choose_direction(binder: Binder, e: FunctionCall) -> None:
+    """The call gets a keyword if it must search from the right, which matters only for delimiters that can overlap."""
+    value, delimiter, _ = e.args
+    if get_charset(value.type.charset or binder.context.settings.character_set_connection).max_bytes == 1:
+        text = binder.context.pin(delimiter) if delimiter.is_literal else None
+        if not isinstance(text, str) or (text and text[0] in text[1:]):
+            e.keywords = ("backward",)
+
+
+@row_rule("substring_index")
+def _build_substring_index(_: BindContext, e: FunctionCall) -> Expr:
+    return call_udf(e.type, "my_substring_index_backward", *convert_arguments(e)) if e.keywords else build_declared(e)
 
 
 binds_call("field")(lambda binder, e: check_mix(binder.context.settings, e.args, "field"))

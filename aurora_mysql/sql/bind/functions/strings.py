@@ -37,7 +37,7 @@ from aurora_mysql.sql.functions.scalar.network import PACKED_ADDRESS
 from aurora_mysql.sql.functions.scalar.strings import MAX_UNGUARDED_PADDING
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
-from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, comparison_collation
+from aurora_mysql.sql.type_rules.collations import as_searched, check_mix, comparison_collation, derive_call_collation
 from aurora_mysql.sql.udf.registry import find_udf
 from aurora_mysql.sql.udf.size_guard import is_too_long
 
@@ -187,7 +187,8 @@ def _build_geohash(_: BindContext, e: FunctionCall) -> Expr:
 def _bind_trim(binder: Binder, node: exp.Trim, scope: Scope) -> BoundExpr:
     args = [binder.bind(arg, scope) for arg in FUNCTIONS["trim"].argument_nodes(node)]
     check_mix(binder.context.settings, args[::-1], "trim")
-    return make_call(binder, "trim", SAME_STRING(args), args, str(node.args.get("position") or "BOTH").upper())
+    t = derive_call_collation(binder.context.settings, args[:1], SAME_STRING(args), None).type
+    return make_call(binder, "trim", t, args, str(node.args.get("position") or "BOTH").upper())
 
 
 @row_rule("trim", "ltrim", "rtrim")

@@ -13,6 +13,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import normalize_names
 from aurora_mysql.sql.bind.names import find_owner, position_of
+from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
@@ -131,6 +132,10 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     return BoundAggregate(name, t, args, block=scope.block, is_distinct=is_distinct)
 
 
+def _bind_bits_as_number(binder: Binder, e: BoundExpr) -> BoundExpr:
+    return bind_cast_to(binder, e, exp.DataType(this=exp.DType.UBIGINT))
+
+
 def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> GroupConcat:
     context, inner, ordered, written = binder.context, node.this, [], node.args.get("separator")
     separator = "," if written is None else context.pin(binder.bind(written, scope))
@@ -147,6 +152,8 @@ def _bind_group_concat(binder: Binder, node: exp.GroupConcat, scope: Scope) -> G
         position = position_of(context, unwrap_scalar(one.this), len(items), "order clause")
         key = binder.bind(one.this, scope) if position is None else items[position]
         order.append(SortItem(key, bool(one.args.get("desc"))))
+    if order or is_distinct:  # MySQL reads a BIT column as a number only if it sorts the values.
+        items = [_bind_bits_as_number(binder, e) if e.type.kind == "bit" and e.type.declared else e for e in items]
     result = inherit_collation(context.settings, items, types.STRING)
     return GroupConcat(
         "group_concat",

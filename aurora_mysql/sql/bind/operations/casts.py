@@ -75,6 +75,8 @@ def _make_cast(context: BindContext, e: BoundCast) -> Expr:
 @binds(exp.Collate)
 def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> BoundExpr:
     e, collation = binder.bind(node.this, scope), get_collation(node.expression.name.lower())
+    if e.type.kind == collation.name == "binary":
+        return e
     charset = (e.type.kind == "string" and e.type.charset) or binder.context.settings.character_set_connection
     if e.type.textual and charset not in (collation.charset, "binary"):
         raise mysql_error(1253, collation.name, charset)

@@ -35,7 +35,7 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
     escape: str | None = "\\"
     if isinstance(node, exp.Escape):
         escapes.append(given := binder.bind(node.expression, scope))
-        if node.expression.find(exp.Column):
+        if any(isinstance(part, exp.Column) for part in node.expression.walk(prune=lambda n: isinstance(n, exp.Query))):
             raise mysql_error(1210, "ESCAPE")
         escape = str(context.pin(given) or "") if given.is_literal and given.type.kind != "binary" else None
         node = node.this

@@ -101,7 +101,9 @@ def compare_with_query(
         args = [binder.bind(item, scope) for item in left]
     e = BoundSubquery(operation, types.BOOL, args, query=query, operator=operator)
     for arg, column in zip(e.args, query.columns, strict=True):
-        check_comparison(binder.context, operator, arg, Operand(column.type))
+        check_comparison(
+            binder.context, operator, arg, Operand(column.type, explicit=column.is_explicit and not arg.explicit)
+        )
     if binder.context.written_value and binder.state is not None and scope is binder.state.scope and width == len(left):
         e.row_form = _supply_comparison(binder.state, e, left, node)
         return e
@@ -132,7 +134,10 @@ def _compare_with_source(
 ) -> tuple[DerivedSource, Expr]:
     source = DerivedSource("", query, len(e.query.columns))
     refs = (ColumnRef(column.type, source=source, position=at) for at, column in enumerate(e.query.columns))
-    sides = [BoundExpr("column", ref.type, row_form=ref) for ref in refs]
+    sides = [
+        BoundExpr("column", ref.type, row_form=ref, explicit=column.is_explicit and not arg.explicit)
+        for ref, column, arg in zip(refs, e.query.columns, e.args, strict=True)
+    ]
     return source, compare_rows(context, operator, list(zip(e.args, sides, strict=True)))
 
 

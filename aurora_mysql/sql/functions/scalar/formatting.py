@@ -30,7 +30,7 @@ NUMERAL = Parameter("VARCHAR")
     max_length=65,
 )
 def conv(numeral: str, from_base: int, to_base: int) -> str | None:
-    """Convert between bases, in 64 bits. A negative `to_base` makes the result signed."""
+    """Convert between bases, in 64 bits. A negative base makes its number signed."""
     source, target = abs(from_base), abs(to_base)
     if not numeral or not 2 <= source <= 36 or not 2 <= target <= 36:
         return None
@@ -41,9 +41,13 @@ def conv(numeral: str, from_base: int, to_base: int) -> str | None:
             break
         value = value * source + digit
         if value >= 2**64:
-            value = 2**64 - 1
             break
-    if numeral.startswith("-"):
+    is_negative = numeral.startswith("-")
+    if from_base < 0:
+        value = min(value, 2**63 - (not is_negative))
+    elif value >= 2**64:
+        value = 0 if is_negative else 2**64 - 1
+    if is_negative:
         value = -value % 2**64
     sign = digits = ""
     if to_base < 0 and value >= 2**63:

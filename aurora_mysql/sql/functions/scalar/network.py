@@ -12,6 +12,9 @@ from aurora_mysql.sql.functions.registry import Volatility, builtin
 from aurora_mysql.sql.type_rules import types
 
 _UUID = re.compile(r"\{?[0-9a-fA-F]{8}-?(?:[0-9a-fA-F]{4}-?){3}[0-9a-fA-F]{12}\}?")
+_OCTETS = re.compile(r"[0-9]{1,3}(\.[0-9]{1,3}){3}")
+_ZERO_GROUPS = re.compile(r"(?:^|:)(0(?::0)*)(?::|$)")
+_MAPPED_PREFIX = bytes(10) + b"\xff\xff"
 #: The most characters of an invalid value that an error message quotes.
 _MAX_QUOTED_CHARS = 128
 
@@ -31,6 +34,9 @@ def inet_ntoa(number: int) -> str | None:
 
 
 def _pack_address(address: str) -> bytes | None:
+    prefix, colon, last = address.rpartition(":")
+    if _OCTETS.fullmatch(last):  # Unlike Python, MySQL accepts leading zeros.
+        address = prefix + colon + ".".join(str(int(octet)) for octet in last.split("."))
     try:
         return None if "%" in address else ipaddress.ip_address(address).packed
     except ValueError:
@@ -46,7 +52,14 @@ PACKED_ADDRESS = Parameter("BLOB")
 
 @builtin("inet6_ntoa", args=(PACKED_ADDRESS,), returns=types.STRING)
 def inet6_ntoa(data: bytes) -> str | None:
-    return str(ipaddress.ip_address(data)) if len(data) in (4, 16) else None
+    """Format an address. Unlike Python, MySQL abbreviates a single zero group, and shows an embedded IPv4 address."""
+    if len(data) != 16:
+        return str(ipaddress.IPv4Address(data)) if len(data) == 4 else None
+    if data[:12] == _MAPPED_PREFIX or (not any(data[:12]) and any(data[12:14])):
+        return f"::{'ffff:' if data[10] else ''}{ipaddress.IPv4Address(data[12:])}"
+    text = ":".join(f"{int(group, 16):x}" for group in data.hex(":", 2).split(":"))
+    gap = max(_ZERO_GROUPS.finditer(text), key=lambda match: len(match[1]), default=None)
+    return text if gap is None else f"{text[: gap.start()]}::{text[gap.end() :]}"
 
 
 @builtin("is_ipv4", args=(STRING,), returns=types.BOOL)
@@ -66,7 +79,7 @@ def is_ipv4_compat(data: bytes) -> bool:
 
 @builtin("is_ipv4_mapped", args=(BYTES,), returns=types.BOOL)
 def is_ipv4_mapped(data: bytes) -> bool:
-    return len(data) == 16 and data[:12] == bytes(10) + b"\xff\xff"
+    return len(data) == 16 and data[:12] == _MAPPED_PREFIX
 
 
 @builtin("uuid", returns=types.STRING, max_length=36, volatility=Volatility.VOLATILE, sql="CAST(uuid() AS VARCHAR)")

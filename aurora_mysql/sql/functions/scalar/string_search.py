@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -32,6 +32,7 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
     collation_of,
+    is_implicit_collation,
 )
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
@@ -65,7 +66,23 @@ def _locate_in(needle: str, haystack: str, start: int, collation: str) -> int:
     match = folded_haystack.find(folded_needle, start - 1)
     while match >= 0 and not _is_found(needle, haystack[match : match + len(needle)], collation):
         match = folded_haystack.find(folded_needle, match + 1)
+    if is_implicit_collation(collation) and not (needle.isascii() and haystack.isascii()):
+        earlier = range(start - 1, len(haystack) if match < 0 else match)
+        match = next(_find_expansions(needle, haystack, earlier, collation), match)
     return match + 1
+
+
+def _find_expansions(needle: str, haystack: str, positions: range, collation: str) -> Iterator[int]:
+    """Yield the positions of equal substrings that have as many bytes but other letters, such as 'ß' for 'ss'."""
+    keys = {character: collation_key(character, collation) for character in {*needle, *haystack}}
+    if all(len(key) <= 1 for key in keys.values()):
+        return
+    wanted, size_bytes = collation_key(needle, collation), len(needle.encode())
+    for position in positions if wanted in collation_key(haystack, collation) else ():
+        if wanted.startswith(keys[haystack[position]]):
+            candidate = haystack[position : position + size_bytes].encode()[:size_bytes].decode(errors="ignore")
+            if len(candidate.encode()) == size_bytes and collation_key(candidate, collation) == wanted:
+                yield position
 
 
 def _is_found(needle: str, candidate: str, collation: str) -> bool:

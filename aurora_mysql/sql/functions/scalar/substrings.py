@@ -98,6 +98,14 @@ def substring_index(value: str, delimiter: str, count: int) -> str:
     return value[: position - len(delimiter)] if count > 0 else value[position:]
 
 
+@udf("my_substring_index_backward", ["VARCHAR", "VARCHAR", "BIGINT"], "VARCHAR")
+def _substring_index_backward(value: str, delimiter: str, count: int) -> str:
+    """Evaluate SUBSTRING_INDEX in a single-byte character set, where a negative count searches from the right."""
+    if not delimiter:
+        return ""
+    return delimiter.join(value.rsplit(delimiter)[count:] if count < 0 else value.split(delimiter)[:count])
+
+
 @_part_of_string("reverse", args=(STRING,), has_udf=False, opcode={"string": "reverse"})
 def reverse(value: str) -> str:
     return value[::-1]

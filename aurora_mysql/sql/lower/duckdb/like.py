@@ -16,7 +16,7 @@ from aurora_mysql.sql.type_rules.comparisons import adopt_character_set, has_pla
 def _lower_like(lowering: Lowering, node: BoundLike) -> str:
     e, pattern, *escapes = lowering.lower_args(node)
     e, pattern = adopt_character_set(search_operand(e), pattern)
-    checked = "CASE WHEN length({0}) > 1 THEN error('AURORA:1210:ESCAPE') ELSE COALESCE({0}, '') END"
+    checked = "CASE WHEN length({0}) > 1 THEN error('AURORA:1210:ESCAPE') ELSE COALESCE({0}, chr(92)) END"
     escape = evaluate_once(as_string(escapes[0]), checked.format) if node.escape is None else text_literal(node.escape)
     if is_binary_operation([e, pattern]):
         sql = f"my_like_bytes({as_blob(e)}, {as_blob(pattern)}, {escape})"

@@ -100,7 +100,7 @@ class Lowering:
         """Give the result of a rule its facts, its memory check and the SQL of its long operands."""
         frame = self._frame
         frame.facts.add(e.facts)
-        e.has_literals, e.facts = node.has_literals, frame.facts
+        e.has_literals, e.facts, e.explicit = node.has_literals, frame.facts, e.explicit or node.explicit
         # A guard within a subquery must not read the outer row.
         e.sql = label_warnings(e.sql, frozenset() if isinstance(node, BoundSubquery) else e.facts.tables)
         is_computed = node.args and not (e.is_literal or e.origin or node.operation == "case")

@@ -55,6 +55,8 @@ def _lower_comparison(lowering: Lowering, node: BoundSubquery) -> str:
     rows = f"({query.sql}) AS {(alias := builder.alias('v'))}"
     lowering.record_table(alias)
     pairs = list(zip(lowering.lower_args(node), query.read_columns(alias), strict=True))
+    for (arg, side), column in zip(pairs, node.query.columns, strict=True):
+        side.explicit = column.is_explicit and not arg.explicit
     if node.operation == "with_row":
         # A query without rows counts as a row of NULLs.
         form = "COALESCE((SELECT list({}) FROM {}), [NULL])" if node.allows_several else "[(SELECT {} FROM {})]"

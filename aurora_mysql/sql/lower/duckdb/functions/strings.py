@@ -146,9 +146,6 @@ def _lower_replace(call: SqlCall) -> str:
 
     def guarded(value: str, old: str, new: str) -> str:
         sql = f"replace({value}, {old}, {new})"
-        if not (call.args[2].is_literal and call.args[2].type.kind == "string"):
-            # An empty search string replaces nothing, even if the replacement is NULL.
-            sql = f"CASE WHEN {old} = '' THEN {value} ELSE {sql} END"
         sizes = f"strlen({value}), strlen(replace({value}, {old}, '')), strlen({old}), strlen({new})"
         return guard_size(f"strlen({value}) * strlen({new})", f"my_replace_fits({sizes}, {SESSION})", sql)
 

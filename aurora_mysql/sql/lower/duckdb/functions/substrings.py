@@ -70,6 +70,8 @@ def _lower_right(call: SqlCall) -> str:
 
 @lowers_call("substring_index")
 def _lower_substring_index(call: SqlCall) -> str | None:
+    if call.node.keywords:
+        return f"my_substring_index_backward({', '.join(call.coerce())})"
     value, delimiter, _ = call.args
     if not (delimiter.constant and delimiter.type.kind == "string"):
         return None

@@ -1,0 +1,21 @@
+-- Addresses, searches, and COLLATE behind views, derived tables and UNION.
+CREATE TABLE host (id INT PRIMARY KEY, ip VARCHAR(50), up BIT(3));
+INSERT INTO host VALUES (1, '::ffff:10.20.30.40', 0), (2, 'fe80:0:a:b:c:d:e:f', 5), (3, '010.020.003.004', 1), (4, '::9.8.7.6', 5), (5, '::ab', 2), (6, 'a:0:0:b:0:0:0:c', 0), (7, '::', 0), (8, '10:a0:0:0:b:0:0:c', 0), (9, 'a::', 0);
+SELECT id, INET6_NTOA(INET6_ATON(ip)) a, IS_IPV4(ip) b FROM host ORDER BY id;
+SELECT GROUP_CONCAT(up ORDER BY id) = '0,5,1,5,2,0,0,0,0' a, LENGTH(GROUP_CONCAT(DISTINCT up)) b FROM host;
+SELECT REPLACE(ip, '', NULLIF(id, id)) a, CONV('77777777777777777777', -10, 16) b, CONV('-77777777777777777777', -10, 16) c FROM host WHERE id = 1;
+SELECT id FROM host WHERE ip LIKE 'fe!80%' ESCAPE (SELECT '!' FROM host WHERE id = 1);
+CREATE TABLE street (name VARCHAR(20), old VARCHAR(20) CHARSET latin1);
+INSERT INTO street VALUES ('Große Gasse', 'a---b---c');
+SELECT LOCATE('ss', name) a, LOCATE('ß', name, 5) b, INSTR(name, 'osse') c, LOCATE('s', name) d, SUBSTRING_INDEX(old, '--', -1) e, SUBSTRING_INDEX(old, '--', 2) f FROM street;
+CREATE TABLE earlier (name VARCHAR(9) COLLATE utf8mb4_unicode_ci, KEY (name));
+CREATE TABLE later (name VARCHAR(9) COLLATE utf8mb4_general_ci, exact VARCHAR(9) COLLATE utf8mb4_bin, KEY (name), KEY (exact));
+INSERT INTO earlier VALUES ('Fuss'), ('Hand');
+INSERT INTO later VALUES ('fuß', 'FUSS'), ('hand', 'Hand');
+SELECT COUNT(*) n FROM (SELECT name COLLATE utf8mb4_0900_ai_ci name FROM earlier) d JOIN later USING (name);
+CREATE VIEW modern AS SELECT name COLLATE utf8mb4_0900_ai_ci name FROM earlier;
+SELECT COUNT(*) n FROM modern JOIN later ON exact = modern.name;
+SELECT COUNT(*) n FROM (SELECT name FROM earlier UNION SELECT name COLLATE utf8mb4_0900_as_cs FROM later) u;
+SELECT COUNT(*) n FROM (SELECT name FROM earlier UNION SELECT name FROM later UNION SELECT 'x' COLLATE utf8mb4_0900_ai_ci) u;
+SELECT COUNT(*) n FROM later WHERE name IN (SELECT name COLLATE utf8mb4_0900_ai_ci FROM earlier);
+SELECT COUNT(*) n FROM later WHERE exact IN (SELECT name FROM modern);
