@@ -44,7 +44,6 @@ from aurora_mysql.sql.type_rules.collations import (
     CONNECTION_COLLATION,
     IMPLICIT,
     as_searched,
-    check_mix,
     coercibility_of,
     comparison_collation,
     is_binary_operation,
@@ -94,15 +93,15 @@ def _build_substring_index(_: BindContext, e: FunctionCall) -> Expr:
     return call_udf(e.type, "my_substring_index_backward", *convert_arguments(e)) if e.keywords else build_declared(e)
 
 
-binds_call("field")(lambda binder, e: check_mix(binder.context.settings, e.args, "field"))
-
-
 @row_rule("field")
 def _build_field(context: BindContext, e: FunctionCall) -> Expr:
     if all(arg.type.numeric for arg in e.args) or {arg.type.kind for arg in e.args} == {"date"}:
         subject, *choices = e.args
     elif any(arg.type.numeric for arg in e.args):
         subject, *choices = (BoundExpr("double", types.DOUBLE, row_form=to_double(value)) for value in e.values)
+    elif (t := e.args[0].type).kind == "string":  # The first argument's collation applies.
+        t = t.without_declaration()
+        subject, *choices = (BoundExpr("text", t, row_form=to_text(value)) for value in e.values)
     else:
         subject, *choices = map(to_compared_text, e.args)
     tests = (compare(context, "=", subject, choice) for choice in choices)

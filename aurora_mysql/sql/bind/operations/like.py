@@ -37,7 +37,9 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
         escapes.append(given := binder.bind(node.expression, scope))
         if any(isinstance(part, exp.Column) for part in node.expression.walk(prune=lambda n: isinstance(n, exp.Query))):
             raise mysql_error(1210, "ESCAPE")
-        escape = str(context.pin(given) or "") if given.is_literal and given.type.kind != "binary" else None
+        escape = (
+            str(context.pin(given) or "") if given.is_literal and given.type.kind not in ("binary", "null") else None
+        )
         node = node.this
     args = [binder.bind(node.this, scope), binder.bind(node.expression, scope), *escapes]
     subject, pattern = adopt_character_set(as_searched(args[0]), args[1])

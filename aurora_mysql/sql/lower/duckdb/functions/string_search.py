@@ -67,6 +67,9 @@ def _lower_field(call: SqlCall) -> str:
         return f"CAST(CASE {values[0]} {branches} ELSE 0 END AS BIGINT)"
     if has_number:
         return f"my_field({', '.join(values)})"
+    if args[0].type.kind == "string":
+        own = args[0].type.collation or call.builder.settings.collation_connection
+        return f"my_field_in('{own}', {', '.join(values)})"
     if is_binary_operation(args):
         values = [to_byte_text(arg).sql for arg in args]
     is_binary = any(arg.type.kind == "binary" for arg in args)
