@@ -364,6 +364,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     3800: ("HY000", "Expression of functional index '%s' cannot refer to a row value."),
     3815: ("HY000", "An expression of a check constraint '%s' contains disallowed function."),
     3998: ("HY000", "Cannot cast value to TIMESTAMP WITH TIME ZONE."),
+    4028: ("HY000", "A table must have at least one visible column."),
     4091: ("HY000", "XA: Temporary tables cannot be accessed inside XA transactions when xa_detach_on_prepare=ON"),
     4095: (
         "HY000",

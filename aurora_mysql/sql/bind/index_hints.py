@@ -18,9 +18,15 @@ def find_table(node: object, plan_ctx: PlanContext) -> Table | None:
 
 
 def unknown_key(tree: exp.Expression, plan_ctx: PlanContext) -> MySQLError | None:
-    """Return error 1176 for the first name that is not an index of its table or a prefix of one."""
+    """Return error 1176 for the first name that is not an index of its table or a prefix of one. A view only warns."""
     for hint in tree.find_all(exp.IndexTableHint):
         if (table := find_table(hint.parent, plan_ctx)) is None:
+            if (
+                hint.parent
+                and (hint.parent.text("db") or plan_ctx.database, hint.parent.name) in plan_ctx.catalog.views
+            ):
+                errors = (mysql_error(1176, name.name, hint.parent.name) for name in hint.expressions)
+                plan_ctx.hint_warnings += tuple((error.errno, error.message) for error in errors)
             continue
         for name in hint.expressions:
             if not any(index.name.lower().startswith(name.name.lower()) for index in table.indexes):

@@ -40,6 +40,8 @@ def list_entries(queries: QueryBinder, node: exp.Select, scope: Scope) -> list[E
             entries.append((item.this, alias, None))
         else:
             entries.append((item, _name_item(queries, node, position, len(entries)), None))
+    if node.expressions and not entries and node.parent_select is None:
+        raise mysql_error(4028)  # the protocol has no result without columns
     if (found := queries.context.found_names) is not None:
         found.entries[id(node)], found.scopes[id(node)] = entries, scope
     return entries

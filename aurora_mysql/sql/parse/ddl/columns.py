@@ -207,6 +207,8 @@ def _parse_attributes(cur: TokenCursor, spec: ColumnSpec) -> None:
         elif cur.accept_word("DEFAULT"):
             _parse_default(cur, spec)
         elif cur.accept_word("ON", "UPDATE"):
+            if spec.generated is not None:
+                raise mysql_error(1221, "ON UPDATE", "generated column")
             spec.on_update = _parse_current_timestamp(cur, spec, 1294)
         elif cur.accept_word("AUTO_INCREMENT"):
             spec.auto_increment = True

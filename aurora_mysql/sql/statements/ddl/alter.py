@@ -31,6 +31,7 @@ from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.classification import (
     adds_unique_index,
+    changes_used_default,
     find_origin,
     must_block_writes,
     needs_new_id,
@@ -119,6 +120,8 @@ class _Alteration:
         """Alter the table, and return the number of rows that MySQL would report."""
         run, table, spec = self._run, self._table, self._spec
         altered = self._altered = await self._define(self._catalog)
+        if changes_used_default(table, altered):
+            spec = self._spec = replace(spec, force_rebuild=True)
         require_primary_key(run, altered.table, spec)
         refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
         warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))

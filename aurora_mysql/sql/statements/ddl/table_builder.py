@@ -348,8 +348,9 @@ def sort_indexes(indexes: Sequence[Index], columns: Sequence[Column]) -> tuple[I
         if index.name == "PRIMARY":
             return 0
         if index.declared_unique:
-            return 2 if any(c.lower() in nullable for c in index.columns) else 1
-        return 4 if index.kind == "FULLTEXT" else 3
+            has_prefix = any(part.length is not None for part in index.parts)
+            return (3 if any(c.lower() in nullable for c in index.columns) else 1) + has_prefix
+        return 6 if index.kind == "FULLTEXT" else 5
 
     return tuple(sorted(indexes, key=rank))
 

@@ -137,6 +137,8 @@ def _list_parents(run: DdlRun, table: Table) -> list[Table]:
 async def _commit_new_table(run: DdlRun, table: Table, changes: Sequence[TableChange] = ()) -> None:
     key = (table.database, table.name)
     delta = CatalogDelta(tables={key: table}, triggers=_remove_triggers(run.catalog, [key]), next_table_id=table.id + 1)
+    if run.ctx.table_locks:
+        run.ctx.warn("Warning", *extension(1100, "CREATE TABLE under LOCK TABLES"))
     await run.commit(delta, create_table_statements(table), _list_parents(run, table), changes)
 
 
@@ -204,6 +206,8 @@ async def truncate_table(run: DdlRun, name: Name) -> Result:
     temporary = find_temporary_table(run, name)
     if temporary is not None:
         return await truncate_temporary(run, temporary)
+    if (key := (run.resolve_schema(name[0]), name[1])) in run.catalog.views:
+        raise mysql_error(1146, *key)
     return await truncate_together(run, [run.get_table(*name)])
 
 

@@ -15,6 +15,8 @@ from aurora_mysql.catalog.model import CatalogDelta, View
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access.grant_rules import check_system_definer
 from aurora_mysql.sql.bind.output import check_column_names
+from aurora_mysql.sql.bind.scope import ResolvedNames
+from aurora_mysql.sql.bound_tree.relations import RelationColumn
 from aurora_mysql.sql.compiler.queries import compile_select, describe_query
 from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.context.required_privileges import mark_metadata_only
@@ -182,7 +184,7 @@ def _build_view(run: DdlRun, spec: ViewSpec, key: tuple[str, str]) -> View:
 
 
 def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]:
-    """Validate the SELECT. Return the view's column names and the SELECT with its star expanded."""
+    """Validate the SELECT. Return the view's column names and the SELECT with its stars expanded."""
     tree = parse_one_mysql(spec.definition)
     if tree.find(exp.Parameter, exp.SessionParameter) is not None:
         raise mysql_error(1351)
@@ -190,10 +192,11 @@ def _resolve_columns(run: DdlRun, spec: ViewSpec) -> tuple[tuple[str, ...], str]
         if (node.db or run.database, node.name) in run.ctx.temporary.tables:
             raise mysql_error(1352, node.name)
     inner = dataclasses.replace(run.make_context(run.engine.catalog, spec.definition), defines_view=True)
-    result_names = [c.name for c in describe_query(tree, inner)]
+    selects, resolved = _list_outer_selects(tree), ResolvedNames()
+    result_names = [c.name for c in describe_query(tree, inner, names=resolved)]
     names = spec.columns or _make_names_unique(result_names, tree)
     check_column_names(names, len(result_names))
-    definition = _expand_star(spec.definition, tree, result_names)
+    definition = _expand_stars(spec.definition, selects, resolved)
     if run.database and run.resolve_schema(spec.database) != run.database:
         definition = _qualify_names(run, definition, tree)
     return tuple(names), mark_view_text(definition, tree)
@@ -247,31 +250,46 @@ def _make_names_unique(result_names: Sequence[str], tree: exp.Expression) -> lis
     return names
 
 
-def _expand_star(definition: str, tree: exp.Expression, names: Sequence[str]) -> str:
-    """Return `definition` with its star expanded, because a view keeps the columns it was created with."""
-    if not isinstance(tree, exp.Select):
+def _list_outer_selects(tree: exp.Expression) -> list[exp.Select]:
+    """Return the SELECTs whose items are the view's columns."""
+    nodes = tree.walk(prune=lambda node: not isinstance(node, exp.SetOperation | exp.Subquery))
+    return [node for node in nodes if isinstance(node, exp.Select)]
+
+
+def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: ResolvedNames) -> str:
+    """Return `definition` with the stars of `selects` expanded, because a view keeps its first columns."""
+    tokens, marked = tokenize(definition), definition
+    # The tree has no positions, so each star gets its token's number as a further select item.
+    for at in reversed(range(len(tokens) - 1)):
+        if tokens[at].text == "*" and tokens[at + 1].upper in (",", "FROM"):
+            marked = f"{marked[: tokens[at].end]}, {at} {marked[tokens[at].end :]}"
+    if marked == definition:
         return definition
-    stars = [n for n, item in enumerate(tree.expressions) if item.is_star]
-    if len(stars) != 1:
-        return definition
-    after = len(tree.expressions) - stars[0] - 1
-    expanded = names[stars[0] : len(names) - after]
-    depth = 0
-    tokens = tokenize(definition)
-    for position, token in enumerate(tokens):
-        depth += {"(": 1, ")": -1}.get(token.text, 0) if token.kind == "op" else 0
-        following = tokens[position + 1] if position + 1 < len(tokens) else None
-        if depth or token.text != "*" or (following is not None and following.upper not in (",", "FROM")):
-            continue
-        start = token.start
-        before = position
-        while before >= 2 and tokens[before - 1].text == ".":
-            before -= 2
-            start = tokens[before].start
-        prefix = definition[start : token.start]
-        columns = ", ".join(f"{prefix}{backtick(name)}" for name in expanded)
-        return definition[:start] + columns + definition[token.end :]
+    expansions = {}
+    for select, numbered in zip(selects, _list_outer_selects(parse_one_mysql(marked)), strict=True):
+        columns = [column for _, _, column in resolved.entries.get(id(select), ()) if column is not None]
+        for item, number in itertools.pairwise(numbered.expressions):
+            is_star = isinstance(item, exp.Star | exp.Column) and item.is_star
+            if is_star and (text := _format_star(item.text("db"), item.text("table"), columns)):
+                expansions[int(number.name)] = text
+    for at, text in sorted(expansions.items(), reverse=True):
+        first = at
+        while tokens[first - 1].text == ".":
+            first -= 2
+        definition = definition[: tokens[first].start] + text + definition[tokens[at].end :]
     return definition
+
+
+def _format_star(database: str, table: str, columns: Sequence[RelationColumn]) -> str:
+    """Return the select items for one star, given the `columns` of all stars of its SELECT."""
+    unique = list(dict.fromkeys(columns))
+    is_join, items = len({id(column.relation) for column in unique}) > 1, []
+    for column in unique:
+        alias, schema = (column.relation.alias, column.relation.database) if column.relation else ("", "")
+        if table.lower() in ("", alias.lower()) and database in ("", schema):
+            parts = (database, alias if table or is_join else "", column.name)
+            items.append(".".join(backtick(part) for part in parts if part))
+    return ", ".join(items)
 
 
 def plan_drop_view(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

@@ -264,7 +264,7 @@ def _rewrite_names(
 
 def _replace_view(tree: exp.Expression, node: exp.Expression, flat: FlattenedView, *, is_alone: bool) -> None:
     """Put the base tables in the place of `node`, and add the view's conditions and order."""
-    first, *others = [*flat.tables, *flat.read_only]
+    first, others = flat.tables[0], [*flat.tables[1:], *flat.read_only]
     first.set("joins", [*(exp.Join(this=one, kind="CROSS") for one in others), *(node.args.get("joins") or ())] or None)
     node.replace(first)
     # On the optional side of an outer join, the conditions belong to that join.

@@ -122,6 +122,8 @@ def _resolve_modes(
     modes: dict[tuple[str, str], str] = {}
     for database, name, mode in requests:
         privileges.check(catalog, ctx, _required_privileges(database, name))
+        if (database, name) in ctx.temporary.tables:
+            continue  # no other session can use it
         relation = catalog.tables.get((database, name)) or catalog.views.get((database, name))
         if relation is None:
             raise mysql_error(1146, database, name)

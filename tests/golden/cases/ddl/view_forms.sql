@@ -38,3 +38,13 @@ SHOW CREATE VIEW shown;
 ALTER VIEW shown AS SELECT * FROM JSON_TABLE('[]', '$[*]' COLUMNS (n FOR ORDINALITY,
   NESTED PATH '$.k' COLUMNS (k CHAR(3) PATH '$' DEFAULT '1' ON EMPTY, u INT UNSIGNED EXISTS PATH '$.u'))) j;
 SHOW CREATE VIEW shown;
+CREATE VIEW starred AS SELECT l.*, 2 * 3 six, bill.* FROM line l, bill WHERE cost = 9 AND id = 3;
+CREATE VIEW stacked AS (SELECT * FROM line) UNION SELECT * FROM line a RIGHT JOIN line b USING (bill, cost);
+CREATE VIEW paired (a, b, c, d) AS SELECT * FROM line x JOIN line y ON x.cost + 1 = y.cost;
+CREATE VIEW merged AS SELECT * FROM line RIGHT JOIN (SELECT 8 bill, 1 n) d USING (bill);
+ALTER TABLE line ADD note INT FIRST;
+SELECT * FROM starred;
+SELECT COUNT(*) FROM stacked;
+SELECT * FROM paired;
+SELECT COUNT(*) FROM merged WHERE bill = 8;
+TRUNCATE paired;

@@ -7,7 +7,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_type, key_collations
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
-from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
 from aurora_mysql.sql.statements.ddl.rows.generated import list_generated_positions
 from aurora_mysql.sql.statements.ddl.table_builder import storage_bytes
@@ -100,6 +100,17 @@ def adds_unique_index(old: Table, altered: AlteredTable) -> bool:
     )
 
 
+def changes_used_default(old: Table, altered: AlteredTable) -> bool:
+    """Return True if a generated column may read a changed default through DEFAULT(), so its values are outdated."""
+    new = altered.table
+    expressions = [column.generated for column in new.columns if column.generated and "default(" in column.generated]
+    columns = [new.column(name) for expression in expressions for name in referenced_columns(expression)]
+    return any(
+        column and (source := find_origin(column.name, old, altered)) and source.default != column.default
+        for column in columns
+    )
+
+
 def needs_new_id(old: Table, altered: AlteredTable) -> bool:
     """Return True if stored data, key lookups or row identity change, so that a catalog change is not enough."""
     new = altered.table
@@ -135,6 +146,8 @@ def would_mysql_copy(old: Table, altered: AlteredTable, *, strict: bool, foreign
         return True
     if altered.new_checks or (altered.new_foreign_keys and foreign_key_checks):
         return True  # the rows must be validated
+    if changes_used_default(old, altered):
+        return True
     for column in new.columns:
         name = altered.origin.get(column.name.lower()) or column.name
         previous = None if altered.origin.get(column.name.lower(), name) is None else old.column(name)

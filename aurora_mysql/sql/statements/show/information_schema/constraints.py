@@ -57,7 +57,7 @@ def _referential_constraints(
         for fk in t.foreign_keys:
             parent = catalog.table(fk.ref_database, fk.ref_table)
             index = None if parent is None else find_parent_index(parent, fk.ref_columns)
-            key = None if index is None else index.name
+            key = index.name if index is not None and index.unique else None
             rows.append(
                 ("def", t.database, fk.name, "def", fk.ref_database, key, "NONE", fk.on_update, fk.on_delete, t.name,
                  fk.ref_table)

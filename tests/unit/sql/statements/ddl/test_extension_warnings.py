@@ -1,0 +1,50 @@
+"""Definitions and uses of views that MySQL rejects run with a warning that has its error number."""
+
+import pymysql
+import pytest
+
+from tests.support.local_server import query, run_local_server
+
+SETUP = (
+    "CREATE DATABASE shop",
+    "USE shop",
+    "CREATE TABLE item (id INT PRIMARY KEY, price INT, tax INT AS (price DIV 5) UNIQUE)",
+    "CREATE VIEW cheap AS SELECT id, price FROM item WHERE price < 9",
+    "CREATE VIEW peak AS SELECT MAX(price) price FROM item",
+    "CREATE TABLE rule (n INT CHECK (n > 0))",
+    "CREATE TABLE tally (n INT)",
+)
+
+
+@pytest.fixture(scope="module")
+def connection(tmp_path_factory):
+    with run_local_server(tmp_path_factory.mktemp("warnings")) as server, server.connect(autocommit=True) as connection:
+        for sql in SETUP:
+            query(connection, sql)
+        yield connection
+
+
+@pytest.mark.parametrize(
+    ("sql", "warnings"),
+    [
+        ("UPDATE item SET price = (SELECT MIN(price) FROM cheap)", [1443]),
+        ("DELETE FROM cheap WHERE price = (SELECT MIN(price) FROM item)", [1443]),
+        ("UPDATE item SET price = (SELECT price FROM peak)", []),
+        ("SELECT id FROM cheap USE INDEX (tax)", [1176]),
+        (f"RENAME TABLE rule TO {'r' * 62}", [1059]),
+        ("ALTER TABLE tally MODIFY n CHAR(20), ALGORITHM = INPLACE", [1846]),
+        ("CREATE TABLE a (author CHAR(99) DEFAULT (USER()))", [3770]),
+        ("CREATE TABLE b (x INT DEFAULT (y), y INT DEFAULT (2 + 2))", [3767]),
+        ("CREATE TABLE c (name VARCHAR(200) UNIQUE) ROW_FORMAT = COMPACT", [1071]),
+        ("CREATE TABLE d (tax INT, FOREIGN KEY (tax) REFERENCES item (tax))", [3733]),
+    ],
+)
+def test_warnings(connection, sql, warnings):
+    query(connection, sql)
+    assert [row[1] for row in query(connection, "SHOW WARNINGS")] == warnings
+
+
+def test_a_star_without_visible_columns_is_an_error(connection):
+    query(connection, "CREATE TABLE unseen (n INT INVISIBLE)")
+    with pytest.raises(pymysql.Error, match="4028"):
+        query(connection, "SELECT * FROM unseen")
