@@ -54,9 +54,10 @@ class ColumnSpec:
     #: `charset` and `collation` come from a query, not from a clause.
     inherits_collation: bool = False
 
-    @property
-    def declares_collation(self) -> bool:
-        return not self.inherits_collation and bool(self.charset or self.collation or self.binary_collation)
+    def declares_collation(self, table_collation: str) -> bool:
+        """Ignore a COLLATE that only repeats the table's, as dumps have, so that a reloaded dump stays the same."""
+        has_clause = self.charset or self.binary_collation or self.collation not in (None, table_collation)
+        return bool(has_clause) and not self.inherits_collation
 
 
 @dataclass

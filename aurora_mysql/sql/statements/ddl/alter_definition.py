@@ -95,7 +95,11 @@ def alter_definition(
 def _list_declared_collations(table: Table, altered: AlteredTable, spec: AlterSpec) -> set[str]:
     before = {column.name for column in table.columns if has_declared_collation(table, column)}
     declared = {name: old in before for name, old in altered.origin.items()}
-    declared |= {one.column.name.lower(): one.column.declares_collation for one in spec.actions if one.column}
+    declared |= {
+        one.column.name.lower(): one.column.declares_collation(altered.table.collation)
+        for one in spec.actions
+        if one.column
+    }
     return {name for name, is_declared in declared.items() if is_declared}
 
 

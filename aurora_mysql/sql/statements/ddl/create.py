@@ -64,7 +64,9 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
         create_time_us=time.time_ns() // 1000,
         options=filter_stored_options(spec.options),
     )
-    table = with_declared_collations(table, {c.name.lower() for c in spec.columns if c.declares_collation})
+    table = with_declared_collations(
+        table, {c.name.lower() for c in spec.columns if c.declares_collation(table.collation)}
+    )
     table = with_current_keys(finish_table(table))
     table = add_checks(table, [c for column in spec.columns for c in column.checks] + spec.checks, catalog)
     clause_names = [index.name for index in indexes[sum(column.primary for column in spec.columns) :]]

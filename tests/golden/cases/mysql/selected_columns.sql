@@ -30,7 +30,7 @@ SHOW CREATE TABLE lenient;
 -- A column shows its collation if that was declared, even if it is the table's.
 CREATE TABLE words (plain CHAR(2), declared CHAR(2) CHARACTER SET latin1) CHARSET latin1;
 SHOW CREATE TABLE words;
-ALTER TABLE words DEFAULT CHARSET utf8mb4, RENAME COLUMN declared TO renamed, ADD added CHAR(2) COLLATE utf8mb4_0900_ai_ci;
+ALTER TABLE words DEFAULT CHARSET utf8mb4, RENAME COLUMN declared TO renamed, ADD added CHAR(2) CHARSET utf8mb4 COLLATE utf8mb4_0900_ai_ci;
 SHOW CREATE TABLE words;
 CREATE TABLE words_like LIKE words;
 SHOW CREATE TABLE words_like;
