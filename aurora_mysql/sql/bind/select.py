@@ -10,12 +10,12 @@ from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses import stateful_select
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
 from aurora_mysql.sql.bind.clauses.grouping import bind_grouping, only_full_group_by
-from aurora_mysql.sql.bind.clauses.named_windows import define_windows
 from aurora_mysql.sql.bind.clauses.order import bind_count, bind_limit
 from aurora_mysql.sql.bind.clauses.row_order import bind_select_order, complete_order, sort_totals
 from aurora_mysql.sql.bind.clauses.select_list import bind_items, list_entries
 from aurora_mysql.sql.bind.clauses.shown_items import select_shown_texts
 from aurora_mysql.sql.bind.columns import bind_stored_column
+from aurora_mysql.sql.bind.named_windows import define_windows
 from aurora_mysql.sql.bind.operations.long_lists import has_list
 from aurora_mysql.sql.bind.output import COMPARED, COUNTED_LIMITS, NAMELESS, bind_item
 from aurora_mysql.sql.bind.protocols import Binder, QueryBinder

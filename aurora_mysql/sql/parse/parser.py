@@ -177,7 +177,7 @@ def literal_text(value: Value) -> str:
 def _move_order_inside(query: exp.Expression) -> None:
     """Turn ``(SELECT ...) ORDER BY x LIMIT n`` into one SELECT, so that `x` may be a column that is not selected."""
     select = query.this if isinstance(query, exp.Subquery) else None
-    clauses = ("order", "limit", "offset")
+    clauses = ["order", "limit", "offset"] + ["with_"] * bool(query.args.get("with_"))
     if isinstance(select, exp.Select) and not any(select.args.get(clause) for clause in clauses):
         for clause in clauses:
             select.set(clause, query.args.pop(clause, None))

@@ -20,7 +20,7 @@ from aurora_mysql.sql.bind.scope import JoinCondition, Scope
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
 from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate
 from aurora_mysql.sql.functions.builtins import is_volatile_call
-from aurora_mysql.sql.parse.parentheses import conjuncts, row_items
+from aurora_mysql.sql.parse.parentheses import conjuncts, row_items, unwrap_scalar
 from aurora_mysql.sql.parse.parser import LIST_PARAM
 from aurora_mysql.sql.parse.rewrites.mixed_lists import ANY_OF
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
@@ -213,16 +213,26 @@ def _equalities(condition: exp.Expression) -> Iterator[tuple[exp.Expression, exp
 
 def _rejects_null(condition: exp.Expression, scope: Scope) -> set[RelationColumn]:
     """Return the columns of `scope` that are not NULL where `condition` is true."""
-    operands: list[exp.Expression] = []
-    for node in conjuncts(condition):
-        if isinstance(node, _COMPARISONS) and not isinstance(node.expression, exp.All):
-            operands += (node.this, node.expression)
-        elif isinstance(node, exp.In | exp.Between):
-            operands.append(node.this)
-        elif isinstance(node, exp.Not) and isinstance(node.this, exp.Is) and isinstance(node.this.expression, exp.Null):
-            operands.append(node.this.this)
+    operands = (operand for node in conjuncts(condition) for operand in _list_non_null(node, is_true=True))
     columns = (find_named_column(operand, scope) for operand in operands)
     return {column for column in columns if column is not None}
+
+
+def _list_non_null(node: exp.Expression, *, is_true: bool) -> list[exp.Expression]:
+    """Return the operands that can't be NULL if the predicate `node` is true, or else if it is false."""
+    node = unwrap_scalar(node)
+    if isinstance(node, exp.Not):
+        return _list_non_null(node.this, is_true=not is_true)
+    if isinstance(node, exp.Is):
+        if isinstance(node.expression, exp.Null):
+            return [] if is_true else [node.this]
+        return _list_non_null(node.this, is_true=bool(node.expression.this)) if is_true else []
+    # Over a subquery without rows, ALL is true and ANY is false even for NULL.
+    if isinstance(node, _COMPARISONS):
+        return [] if isinstance(node.expression, exp.All if is_true else exp.Any) else [node.this, node.expression]
+    if isinstance(node, exp.In | exp.Between):
+        return [node.this] if is_true or not node.args.get("query") else []
+    return [node]
 
 
 def _has_one_value(node: exp.In) -> bool:

@@ -47,7 +47,10 @@ def bind_order(
             continue
         position, from_items = _find_value(e, items) if position is None else position, None
         if is_distinct and position is None and not any(is_equivalent(item, e) for item, _ in items):
-            from_items = _try_bind_from_items(binder, node, scope, items, len(keys) + 1)
+            if (position := _find_same_text(binder.context, node, scope)) is None:
+                from_items = _try_bind_from_items(binder, node, scope, items, len(keys) + 1)
+            else:
+                e = items[position][0]
         keys.append(SortKey(e, bool(ordered.args.get("desc")), position, from_items))
     return keys
 
@@ -65,6 +68,16 @@ def _find_name(name: str, items: _Items) -> int | None:
 
 def _find_value(e: BoundExpr, items: _Items) -> int | None:
     return next((position for position, (item, _) in enumerate(items) if is_same_value(item, e)), None)
+
+
+def _find_same_text(context: BindContext, node: exp.Expression, scope: Scope) -> int | None:
+    """Return the select item that is written like `node`, and make the plan depend on the literals of both."""
+    for position, (item, _, _) in enumerate(scope.entries):
+        if item is not None and item == node:
+            context.pin_literals(item)
+            context.pin_literals(node)
+            return position
+    return None
 
 
 def _try_bind_from_items(

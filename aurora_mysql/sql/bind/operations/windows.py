@@ -10,8 +10,8 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error, unsupported
-from aurora_mysql.sql.bind.clauses.named_windows import UNNAMED, resolve_window
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.named_windows import UNNAMED, resolve_window
 from aurora_mysql.sql.bind.operations.aggregates import (
     bind_aggregate_call,
     check_no_window,

@@ -37,9 +37,7 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
         if grouping.rollup:
             group.totals_order += [SortTerm(f"GROUPING({key})"), SortTerm(sort_key(group.values[-1]))]
         if not (is_redundant := node.origin in grouping.redundant):
-            # DuckDB fails on a key that is an aggregate of an enclosing query. It is constant here.
-            is_outer = isinstance(node, GroupedColumn) and not grouping.rollup
-            listed.append("CAST(NULL AS VARCHAR)" if is_outer else key)
+            listed.append(key)
         if node.origin is not None:
             has_spellings = e.collated and is_collated and e.one_case is None and not grouping.rollup
             reads_first = is_redundant or has_spellings or needs_group_key(e)

@@ -169,6 +169,8 @@ class _SelectWriter:
         sort_keys, exported = export_order((terms or ties) if select.is_derived else ())
         items, clauses = self._write_items(*sort_keys), self._write_clauses()
         limit = write_limit(lowering.builder, select)
+        if select.is_derived and not select.is_independent and select.group and not select.group.keys:
+            limit = limit or " OFFSET 0"  # Otherwise DuckDB fails on a correlated COUNT that a grouped reader ignores.
         query = QuerySql(f"SELECT {items}{clauses}", self._columns, bool(self._level), order=exported)
         if select.is_single_row and select.is_independent and not (clauses or limit or select.group or terms):
             query.row = self._items
