@@ -30,7 +30,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     text_literal,
     with_sql,
 )
-from aurora_mysql.sql.lower.duckdb.facts import WARN
+from aurora_mysql.sql.lower.duckdb.facts import SESSION, WARN, replace_warnings
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.names import BlockSql
 from aurora_mysql.sql.lower.duckdb.order_terms import SortTerm, combine_as_bytes, write_order_by
@@ -63,10 +63,15 @@ def _lower_aggregate(lowering: Lowering, node: BoundAggregate) -> str | TypedSql
         ]
     if isinstance(node, GroupConcat):
         return _write_group_concat(node, items, block)
-    sql = write_aggregate(lowering, node, items, "")
+    sql = _exempt_from_guards(write_aggregate(lowering, node, items, ""))
     if node.operation in ("min", "max") and items[0].collated:
         return with_sql(node, sql, collated=True)
     return sql
+
+
+def _exempt_from_guards(sql: str) -> str:
+    """Hide the warnings from `guard_warnings`, which would put aggregates or a subquery's columns into an argument."""
+    return replace_warnings(sql, frozenset(), lambda *_: SESSION)
 
 
 @lowers("any_value")
@@ -200,4 +205,4 @@ def _join_sorted_distinct(e: TypedSql, separator: str) -> str:
 def _truncate(sql: str, max_bytes: int) -> str:
     cut = f"my_group_cut(left(all_, {max_bytes + 1}), {max_bytes}, {WARN})"
     text = f"CASE WHEN strlen(all_) > {max_bytes} THEN {cut} ELSE all_ END"
-    return f"list_transform([{sql}], lambda all_: {text})[1]"
+    return f"list_transform([{_exempt_from_guards(sql)}], lambda all_: {text})[1]"

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 #: The placeholder for the session's diagnostics in calls of UDFs that may warn.
 WARN = "\x01W\x01"
-#: The placeholder for the session in calls of long-running UDFs that never warn.
+#: The placeholder for the session in calls of long-running UDFs that never warn, and within aggregates.
 SESSION = "\x01S\x01"
 #: Delimits the number of a long argument (see `common_subexpressions`).
 SUBEXPRESSION_MARK = "\x02"

@@ -69,5 +69,7 @@ WITH big AS (SELECT id FROM sale) (SELECT id FROM big) ORDER BY id DESC LIMIT 2;
 CREATE TABLE badge (code INT UNIQUE, owner INT);
 SELECT owner FROM badge WHERE code NOT IN (8, 9) GROUP BY code;
 SELECT owner FROM badge WHERE (code > 8) IS NOT TRUE GROUP BY code;
+SELECT shop, (SELECT staff FROM shop s WHERE s.id = shop AND SUM(CONCAT(amount)) > 60) AS n FROM sale GROUP BY shop ORDER BY shop;
+SELECT shop FROM sale GROUP BY shop HAVING COUNT(*) > 1 AND SUM(CONCAT(amount)) > 60;
 DELETE FROM sale WHERE RAND(7) < 0.5;
 SELECT id FROM sale ORDER BY id;
