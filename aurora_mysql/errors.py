@@ -359,6 +359,7 @@ ERRORS: dict[int, tuple[str, str]] = {
     1614: ("XA102", "XA_RBDEADLOCK: Transaction branch was rolled back: deadlock was detected"),
     1649: ("HY000", "Unknown locale: '%s'"),
     1766: ("HY000", "The system variable %s cannot be set when there is an ongoing transaction."),
+    3013: ("HY000", "Invalid size for column '%s'."),
     3753: ("42000", "Cannot create a functional index on a function that returns a JSON or GEOMETRY value."),
     3754: ("HY000", "Functional index '%s' cannot refer to an auto-increment column."),
     3800: ("HY000", "Expression of functional index '%s' cannot refer to a row value."),

@@ -13,6 +13,7 @@ import math
 import re
 import string
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from decimal import ROUND_HALF_UP, Context, Decimal, InvalidOperation
 from typing import Any
@@ -43,10 +44,10 @@ from aurora_mysql.catalog.values.temporal_converters import (
     timestamp_converter,
     truncating_converter,
 )
-from aurora_mysql.catalog.values.temporal_parser import expand_two_digit_year
+from aurora_mysql.catalog.values.temporal_parser import TemporalError, expand_two_digit_year, round_datetime, round_time
 from aurora_mysql.catalog.values.text_format import format_double, render_key, to_text
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
-from aurora_mysql.errors import unsupported
+from aurora_mysql.errors import mysql_error, unsupported
 
 __all__ = [
     "INTEGER_RANGES", "MAX_FLOAT", "TEXT_BYTES", "Converter", "Warn", "converter", "format_double", "render_key",
@@ -67,6 +68,7 @@ _NUMBER = re.compile(r"\s*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)", re.A
 MAX_FLOAT = 3.4028234663852886e38
 #: Numbers with fewer digits always fit in 64 bits.
 _INT64_DIGITS = 19
+_DOUBLE_DIGITS = 15
 _ROUNDING = Context(prec=120, rounding=ROUND_HALF_UP)
 
 
@@ -103,6 +105,8 @@ def converter(
         return date_converter(column, strict, zone, dates, offset_zone, rounds=round_date)
     if name == "time":
         return time_converter(column, strict, offset_zone)
+    if name == "year":
+        return year_converter(column, strict, lambda: dates.get_today(zone).year)
     if name in _DATETIME_FACTORIES:
         return _DATETIME_FACTORIES[name](column, strict, zone, dates)
     if is_multi_valued(column.type):
@@ -150,6 +154,19 @@ def _to_number(value: Any, kind: str, reporter: ConversionReporter, row: int, wa
     return Decimal(_HUGE_EXPONENT.sub(r"e\g<1>999999999", match.group(1)))
 
 
+def _round_seconds(value: Any) -> Any:
+    """Round a time or a datetime before it becomes an integer, so that it doesn't end in 60 seconds."""
+    if isinstance(value, dt.datetime):
+        with suppress(TemporalError):  # the last second of the year 9999 is rounded down
+            return round_datetime(value, 0)
+        return value.replace(microsecond=0)
+    return round_time(value, 0) if isinstance(value, dt.timedelta) else value
+
+
+def _round_number(number: Decimal | float) -> int:
+    return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
+
+
 def _integer_converter(column: Column, strict: bool) -> Converter:
     low, high = INTEGER_RANGES[column.type.name, column.type.unsigned]
     reporter = ConversionReporter(column, strict)
@@ -159,11 +176,7 @@ def _integer_converter(column: Column, strict: bool) -> Converter:
             # MySQL checks the sign of a decimal before rounding, but that of a double or a string afterwards.
             reporter.out_of_range(row, warn)
             return 0
-        number = clamp_number(_to_number(value, "integer", reporter, row, warn))
-        if isinstance(number, float):
-            number = round(number)
-        elif isinstance(number, Decimal):
-            number = int(number.to_integral_value(ROUND_HALF_UP))
+        number = _round_number(clamp_number(_to_number(_round_seconds(value), "integer", reporter, row, warn)))
         if low <= number <= high:
             return number
         reporter.out_of_range(row, warn)
@@ -218,7 +231,17 @@ def _decimal_converter(column: Column, strict: bool) -> Converter:
     return convert
 
 
-def _float_converter(column: Column, strict: bool) -> Converter:
+def _round_fraction(value: float, scale: int) -> float:
+    """Choose the last digit as MySQL does, and return the DOUBLE that a literal with those digits would be."""
+    if scale > _DOUBLE_DIGITS:  # the subtraction would lose the digits of a small negative number
+        return round(value, scale)
+    whole, power = math.floor(value), 10.0**scale
+    return round(whole + round((value - whole) * power) / power, scale)
+
+
+def float_converter(
+    column: Column, strict: bool, round_to: Callable[[float, int], float] = _round_fraction
+) -> Converter:
     single = column.type.name == "float"
     scale = column.type.scale
     limit = math.inf
@@ -237,13 +260,15 @@ def _float_converter(column: Column, strict: bool) -> Converter:
                 value = float(_to_number(value, "double", reporter, row, warn))
             except OverflowError:
                 value = math.inf if value > 0 else -math.inf
+        elif math.isinf(value):  # DuckDB computes on after an overflow
+            raise mysql_error(1690, "DOUBLE", "expression")
         if math.isnan(value):
             value = 0.0
         if unsigned and value < 0:
             reporter.out_of_range(row, warn)
             value = 0.0
         if scale is not None and not math.isinf(value):
-            value = float(Decimal(repr(value)).quantize(Decimal(1).scaleb(-scale), context=Context(400, ROUND_HALF_UP)))
+            value = round_to(value, scale)
         if math.isinf(value) or not -limit <= value <= limit:
             reporter.out_of_range(row, warn)
             bound = limit if not math.isinf(limit) else 1.7976931348623157e308
@@ -278,7 +303,8 @@ def _bit_converter(column: Column, strict: bool) -> Converter:
     return convert
 
 
-def _year_converter(column: Column, strict: bool) -> Converter:
+def year_converter(column: Column, strict: bool, get_year: Callable[[], int] | None) -> Converter:
+    """Return the converter for YEAR, where a TIME gives `get_year()`. With None, times and fractions are cut off."""
     reporter = ConversionReporter(column, strict)
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
@@ -287,7 +313,10 @@ def _year_converter(column: Column, strict: bool) -> Converter:
         text = isinstance(value, str | bytes)
         if isinstance(value, dt.date | ZeroDate):
             value = value.year
-        number = int(clamp_number(_to_number(value, "integer", reporter, row, warn)))
+        elif isinstance(value, dt.timedelta) and get_year is not None:
+            value = get_year()
+        exact = clamp_number(_to_number(value, "integer", reporter, row, warn))
+        number = int(exact) if get_year is None or isinstance(exact, float) else _round_number(exact)
         if text and number == 0 and len(digits := to_text(value).strip(string.whitespace)) < 4 and "0" in digits:
             return 2000
         if 0 < number < 100:
@@ -302,10 +331,9 @@ def _year_converter(column: Column, strict: bool) -> Converter:
 
 _FACTORIES: dict[str, Callable[[Column, bool], Converter]] = {
     "decimal": _decimal_converter,
-    "float": _float_converter,
-    "double": _float_converter,
+    "float": float_converter,
+    "double": float_converter,
     "bit": _bit_converter,
-    "year": _year_converter,
     **dict.fromkeys(("char", "varchar", "tinytext", "text", "mediumtext", "longtext"), text_converter),
     **dict.fromkeys(("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"), bytes_converter),
     **dict.fromkeys(GEOMETRY_TYPES, geometry_converter),

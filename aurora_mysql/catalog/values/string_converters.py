@@ -12,7 +12,7 @@ from aurora_mysql.catalog.collations.keys import collation_key, to_version_2
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn, clamp_number
 from aurora_mysql.catalog.values.json_format import JsonError, ParsedJson, dump_for_storage, dump_json, parse_json
-from aurora_mysql.catalog.values.text_format import to_text
+from aurora_mysql.catalog.values.text_format import format_fitted, to_text
 from aurora_mysql.errors import MySQLError, mysql_error
 
 #: Maximum size in bytes of the types that have no declared length.
@@ -68,6 +68,20 @@ def _incorrect_string_error(rest: bytes, column: str, row: int) -> MySQLError:
     return mysql_error(1366, "string", excerpt, column, row)
 
 
+def _fit_double(value: float, chars: int, reporter: ConversionReporter, row: int, warn: Warn) -> str:
+    """Round a DOUBLE to the width of a column. The result is too long if not even its magnitude fits."""
+    text = format_fitted(value, chars)
+    if len(text) > chars:
+        whole, (digit, _, exponent) = f"{value:.0f}", f"{value:.0e}".partition("e")
+        is_whole = abs(value) >= 0.001 and len(whole) <= chars
+        if is_whole and chars == 1:
+            reporter.too_long(row, warn)
+        return whole if is_whole else f"{digit}e{int(exponent or 0)}"
+    if len(text) == chars and "e" in text and "." not in text and float(f"{value:.{chars}g}") != float(text):
+        reporter.too_long(row, warn)
+    return text
+
+
 def text_converter(column: Column, strict: bool) -> Converter:
     name = column.type.name
     is_char = name == "char"
@@ -82,6 +96,8 @@ def text_converter(column: Column, strict: bool) -> Converter:
     codec = _get_codec(column)
 
     def slow(value: Any, row: int, warn: Warn) -> str:
+        if type(value) is float and characters is not None:
+            value = _fit_double(value, characters, reporter, row, warn)
         text = value if type(value) is str else to_column_string(value, codec, reporter, row, warn)
         if check is not None and not (ascii_is_fine and text.isascii()):
             rest = check(text)
@@ -134,6 +150,8 @@ def bytes_converter(column: Column, strict: bool) -> Converter:
         if value is None:
             return None
         if value.__class__ is not bytes:
+            if type(value) is float:
+                value = _fit_double(value, max_length, reporter, row, warn)
             value = (
                 bytes(value)
                 if isinstance(value, bytes | bytearray | memoryview)

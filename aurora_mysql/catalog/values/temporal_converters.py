@@ -52,8 +52,7 @@ def _to_datetime(
             raise TemporalError(zero=temporal.is_zero)
         return temporal, True
     if isinstance(value, dt.timedelta):
-        today = dt.datetime.now(zone or dt.UTC).replace(hour=0, minute=0, second=0, microsecond=0, tzinfo=None)
-        return today + value, True
+        return dt.datetime.combine(dates.get_today(zone), dt.time()) + value, True
     if isinstance(value, int | float | Decimal):
         return datetime_from_number(value, dates), True
     text = to_text(value)
@@ -115,7 +114,9 @@ def datetime_converter(column: Column, strict: bool, zone: dt.tzinfo | None, dat
 
 def timestamp_converter(column: Column, strict: bool, zone: dt.tzinfo | None, dates: DateRules) -> Converter:
     # A TIMESTAMP is an instant, or '0000-00-00 00:00:00'.
-    return _make_datetime_converter(column, strict, zone, DateRules(zero=dates.zero), is_timestamp=True)
+    return _make_datetime_converter(
+        column, strict, zone, replace(dates, partial=False, invalid=False), is_timestamp=True
+    )
 
 
 def _make_datetime_converter(

@@ -8,7 +8,7 @@ import string
 from decimal import Decimal
 from typing import Any
 
-from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, REAL_DATE, DateRules, ZeroDate
+from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 
 #: TIME's range is symmetric around zero.
 MAX_TIME = dt.timedelta(hours=838, minutes=59, seconds=59)
@@ -29,7 +29,7 @@ _COMPACT = re.compile(
 )
 _FAST = re.compile(r"(\d{4})-(\d\d)-(\d\d)(?: (\d\d):(\d\d):(\d\d)(?:\.(\d{1,6}))?)?\Z", re.ASCII)
 _TIME = re.compile(
-    r"\s*+(?P<sign>-)?\s*+(?:(?P<days>\d+)\s+(?=\d\S))?(?P<hour>\d+)(?::(?P<minute>\d+)(?::(?P<second>\d+))?)?"
+    r"\s*+(?P<sign>-)?\s*+(?:(?P<days>\d+)\s+(?=\d\S))?(?P<hour>\d+|(?=\.))(?::(?P<minute>\d+)(?::(?P<second>\d+))?)?"
     r"(?:\.(?P<fraction>\d*))?(?P<exponent>[eE][-+]?\d)?\s*(?P<rest>.*)",
     re.DOTALL | re.ASCII,
 )
@@ -39,8 +39,12 @@ _DATED_TIME = re.compile(
     r"|\d[\dT]{11,}(?:\.|\Z))",
     re.ASCII,
 )
+#: Matches the leading zeros that make a field longer than `_NUMBER` allows.
+_PADDING = re.compile(r"(?<![\d.])0+(?=\d{9}[-/:])", re.ASCII)
 #: Maximum value of a field in a TIME string.
 _MAX_TIME_FIELD = 2**32 - 1
+#: Logged schema changes read a datetime as a TIME in the same way as statements do.
+_DATED_TIME_RULES = DateRules(zero=True, partial=True, is_logged=True)
 
 
 class TemporalError(ValueError):
@@ -127,6 +131,8 @@ def datetime_from_text(text: str, rules: DateRules = REAL_DATE) -> tuple[Datetim
         y, mo, d, h, mi, s, f = fast.groups()
         return _build(rules, int(y), int(mo), int(d), int(h or 0), int(mi or 0), int(s or 0), _micros(f)), True
     match = _SEPARATED.match(text)
+    if match is None and not rules.is_logged and text.startswith("0"):
+        match = _SEPARATED.match(_PADDING.sub("", text))
     if match is not None:
         g = match.groupdict()
         parts = [int(g[name] or 0) for name in ("year", "month", "day", "hour", "minute", "second")]
@@ -147,10 +153,18 @@ def datetime_from_text(text: str, rules: DateRules = REAL_DATE) -> tuple[Datetim
     if match is None:
         raise TemporalError()
     parts, rest = _split_fields(match["digits"], match["time"])
-    if len(parts) < 3 or (len(parts) < 6 and match["fraction"] is not None):
+    fraction = match["fraction"]
+    if not rules.is_logged and rest:
+        fraction = None
+    elif not rules.is_logged and fraction is not None and 3 <= len(parts) < 6:
+        # Before the seconds, a point only separates fields.
+        width = 2 * (6 - len(parts))
+        parts += [int(fraction[at : at + 2]) for at in range(0, min(len(fraction), width), 2)]
+        fraction, rest = None, fraction[width:]
+    if len(parts) < 3 or (len(parts) < 6 and fraction is not None):
         raise TemporalError(zero=not match["digits"].strip("0"))
     parts += [0] * (6 - len(parts))
-    return _build(rules, *parts, _micros(match["fraction"])), not (rest or match["rest"])  # type: ignore[call-arg]
+    return _build(rules, *parts, _micros(fraction)), not (rest or match["rest"])  # type: ignore[call-arg]
 
 
 def local_datetime(value: DatetimeValue, zone: dt.tzinfo | None) -> tuple[DatetimeValue, bool]:
@@ -205,7 +219,9 @@ def datetime_from_number(value: int | Decimal | float, rules: DateRules = REAL_D
         fraction = format(value, "f").partition(".")[2]
     if integer_part < 0 or 0 < integer_part < 101:  # 000101 is the smallest date
         raise TemporalError()
-    digits = str(integer_part) if integer_part else "00000000"
+    if integer_part >= 10**14 and not rules.is_logged:
+        raise TemporalError()
+    digits = str(integer_part) if integer_part else "0" * (8 if rules.is_logged else 14)
     for width in (6, 8, 12, 14):
         if len(digits) <= width:
             digits = digits.rjust(width, "0")
@@ -221,7 +237,7 @@ def time_from_text(text: str, zone: dt.tzinfo | None = None) -> tuple[dt.timedel
     """
     undated = text.lstrip(string.whitespace).removeprefix("-")
     if is_dated_time(undated):
-        parsed, complete = datetime_from_text(undated, LOOSE_DATE)
+        parsed, complete = datetime_from_text(undated, _DATED_TIME_RULES)
         parsed, fits = local_datetime(parsed, zone)
         return time_of_day(parsed), complete and fits
     match = _TIME.match(text)

@@ -12,6 +12,8 @@ from aurora_mysql.catalog.model import ColumnType, Table
 
 #: Maximum precision of DECIMAL in DuckDB and in MySQL.
 NATIVE_DIGITS, MAX_WIDE_DIGITS = 38, 65
+#: A literal or an intermediate result may have this many digits before its point.
+MAX_COMPUTED_DIGITS = 81
 #: The fixed scale of the stored integers.
 SCALE = 30
 

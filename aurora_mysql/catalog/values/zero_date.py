@@ -111,6 +111,10 @@ class DateRules:
     on_unordered: Callable[[], None] | None = field(default=None, compare=False)
     #: Excess digits of a second are dropped instead of rounded (TIME_TRUNCATE_FRACTIONAL).
     truncates_fractions: bool = False
+    #: The day of a TIME that becomes a date, if SET TIMESTAMP has fixed it.
+    today: dt.date | None = None
+    #: Strings and numbers are read as logged schema changes read them (see `logged_converters`).
+    is_logged: bool = False
 
     def allow(self, date: ZeroDate) -> bool:
         allowed = self._allow(date)
@@ -124,6 +128,9 @@ class DateRules:
         if date.month == 0 or date.day == 0:
             return self.partial
         return self.invalid or date.year == 0
+
+    def get_today(self, zone: dt.tzinfo | None) -> dt.date:
+        return self.today or dt.datetime.now(zone or dt.UTC).date()
 
     def with_callback(self, on_unordered: Callable[[], None]) -> DateRules:
         return replace(self, on_unordered=on_unordered)

@@ -37,12 +37,22 @@ from aurora_mysql.sql.functions.aggregates import call_name, is_aggregate_name
 from aurora_mysql.sql.functions.builtins import find_function
 from aurora_mysql.sql.functions.column_coercion import is_internal_call
 from aurora_mysql.sql.functions.registry import FUNCTIONS, SYNTAX_FUNCTIONS
+from aurora_mysql.sql.parse.tokens.keywords import word_set
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import find_literal_conflict
 
 _Node = TypeVar("_Node", bound=BoundExpr)
 #: DuckDB runs a statement with more nodes.
 _MAX_ROW_FORMS = 5000
+_SYMBOLS = {
+    "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
+    "lt": "<", "lte": "<=", "gt": ">", "gte": ">=",
+}  # fmt: skip
+#: MySQL refuses a geometry as an operand of these.
+_NUMERIC_OPERATIONS = _SYMBOLS.keys() | word_set("""
+    abs acos asin atan avg between ceiling conv cos cot degrees exp floor format greatest least ln log log10 log2 max
+    min point pow radians rand round sign sin sqrt std sum tan truncate
+""")
 #: The functions whose arguments have one common type.
 _UNIFYING = frozenset(("least", "greatest", "coalesce", "ifnull", "nullif"))
 
@@ -67,6 +77,8 @@ class ExpressionBinder:
         self.context.node_count += 1
         self._literal_count += e.has_literals
         e.has_literals = self._literal_count > literal_count
+        if e.operation in _NUMERIC_OPERATIONS and any(arg.type.is_geometry for arg in e.args):
+            self.context.warn_extension(mysql_error(1210, _SYMBOLS.get(e.operation, e.operation)))
         if e.args and self.context.plan_ctx.placeholders:
             _note_numeric_placeholders(self.context.plan_ctx, e)
         if self.state is not None:

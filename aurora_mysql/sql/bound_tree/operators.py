@@ -19,6 +19,8 @@ class BoundArithmetic(BoundExpr):
     """An arithmetic operator, which converts its two arguments to numbers of `operand_types`."""
 
     operand_types: tuple[SqlType, SqlType]
+    #: It subtracts unsigned decimals, so a negative result is out of range.
+    checks_sign: bool = False
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -40,6 +42,8 @@ class BoundIs(BoundExpr):
     """IS, followed by the `test` "NULL", "NOT NULL", "TRUE" or "FALSE"."""
 
     test: str
+    #: IS NULL is also true for a zero date.
+    finds_zero_date: bool = False
 
 
 @dataclass(slots=True, eq=False, kw_only=True)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
+from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.type_rules import types
@@ -57,3 +58,8 @@ def _make_decimal(precision: int, scale: int) -> SqlType:
     if scale > precision:
         raise mysql_error(1427, "")
     return SqlType("wide" if precision > types.MAX_DIGITS else "decimal", precision, scale)
+
+
+def get_field_rules(settings: SessionSettings, t: SqlType) -> DateRules:
+    """Return the dates that a function of single fields, such as MONTH, accepts from a value of type `t`."""
+    return DateRules(settings.date_rules.zero, partial=True) if t.textual else LOOSE_DATE

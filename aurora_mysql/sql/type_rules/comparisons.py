@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TypeVar
 
 from aurora_mysql.catalog.collations.keys import is_language_collation, pads_space
+from aurora_mysql.catalog.values.converters import converter
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.settings import SessionSettings
+from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import comparison_collation, is_ci, is_implicit_collation, is_irregular
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -24,15 +28,33 @@ def _is_indexed_integer(e: Typed) -> bool:
 
 
 def find_tolerance(a: Typed, c: Typed) -> str | None:
-    """Return the difference below which a FLOAT(m,d) equals the other operand, or None if it must be the same number.
+    """Return the difference below which two numbers are equal, or None if they must be the same number.
 
-    As in MySQL, that is half of the last decimal, so that a stored 9.8 equals 9.8.
+    As in MySQL, it is half of the last decimal if a floating-point number takes part and both have fixed decimals.
     """
-    for column, other in ((a.type, c), (c.type, a)):
-        scale = column.declared.scale if column.kind == "float" and column.declared is not None else None
-        if scale is not None and other.type.kind in ("int", "decimal"):
-            return f"5e-{max(scale, other.type.decimals) + 1}"
-    return None
+    sides = a.type, c.type
+    floats = [t for t in sides if t.kind in ("float", "double")]
+    if not floats or not all(t.numeric for t in sides) or (common := types.computed_double([*sides])) == types.DOUBLE:
+        return None
+    # Stored values are already rounded, and a plain comparison can use an index or a hash join.
+    is_stored = all(t.declared is not None for t in floats) and all(t.display_scale is None for t in sides)
+    if is_stored and (a.type.kind == c.type.kind or all(t.kind == "double" for t in floats)):
+        return None
+    return f"5e-{common.scale + 1}"
+
+
+def find_number_warning(settings: SessionSettings, number: Typed, other: Typed) -> str:
+    """Return the warning for a pinned integer that is compared with a temporal column and can't be its value, or ''."""
+    column = None if other.origin is None else other.origin.column
+    if column is None or number.type.kind != "int" or not number.constant:
+        return ""
+    if column.type.name == "timestamp":  # a limit may lie outside its range
+        column = replace(column, type=replace(column.type, name="datetime"))
+    try:
+        converter(column, strict=True, dates=settings.date_rules)(number.constant, 1, lambda *_: None)
+    except MySQLError as error:
+        return error.message
+    return ""
 
 
 def adopts_binary(t: SqlType) -> bool:
@@ -63,7 +85,7 @@ def is_exact_key_search(operator: str, text: Typed, column: Typed) -> bool:
 
 
 def is_null_if_zero(e: Typed) -> bool:
-    """Return True for a NOT NULL column of dates. As in MySQL, IS NULL finds its zero dates, for ODBC clients."""
+    """Return True for a NOT NULL column of dates. As in MySQL, IS NULL in WHERE finds its zero dates."""
     column = None if e.origin is None else e.origin.column
     return column is not None and not column.nullable and column.type.name in ("date", "datetime")
 

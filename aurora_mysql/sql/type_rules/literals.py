@@ -10,7 +10,7 @@ from typing import Any
 
 from aurora_mysql.catalog.values.temporal_parser import MAX_TIME
 from aurora_mysql.catalog.values.text_format import format_time
-from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
+from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS
 from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME, DateRules
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.result import Value
@@ -160,7 +160,7 @@ def read_number(text: str) -> tuple[SqlType, int | float | str]:
         return types.UINT if value < 2**64 else types.decimal(len(text), 0), value
     int_part, _, fraction = text.partition(".")
     int_digits, scale = len(int_part.lstrip("0")), min(len(fraction), types.MAX_SCALE)
-    if "e" in text.lower() or int_digits + scale > MAX_WIDE_DIGITS:
+    if "e" in text.lower() or int_digits > MAX_COMPUTED_DIGITS:
         return types.DOUBLE, float(text)
     if text.isdigit() or int_digits + len(fraction) > types.MAX_DIGITS:
         return wide(int_digits + scale, scale), text

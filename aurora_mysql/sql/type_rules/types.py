@@ -87,6 +87,10 @@ class SqlType:
         return self.declared is not None and self.declared.name == "year"
 
     @property
+    def is_unsigned_integer(self) -> bool:
+        return self.kind in ("uint", "bit") or self.is_year
+
+    @property
     def is_enum_or_set(self) -> bool:
         return self.declared is not None and self.declared.name in ("enum", "set")
 
@@ -106,6 +110,10 @@ class SqlType:
         if self.is_geometry:
             return GEOMETRY
         return self if self.kind == "bit" else replace(self, declared=None)
+
+    def with_all_digits(self) -> SqlType:
+        """Return the type in which a quotient shows the digits that a client doesn't see."""
+        return replace(self, display_scale=None) if self.kind == "decimal" else self
 
     def as_branch_result(self) -> SqlType:
         """Return the type as the result of CASE, IF or COALESCE, where only a TIMESTAMP keeps its declaration."""

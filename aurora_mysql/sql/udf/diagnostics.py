@@ -85,6 +85,13 @@ def division_by_zero(token: int, divisor: float | None) -> None:
         conversion_warning(token, 1365, "Division by 0")
 
 
+@udf("my_check_sign", ["BOOLEAN", "BIGINT"], "BOOLEAN")
+def check_sign(is_negative: bool, token: int) -> None:
+    """Return NULL, and warn if a difference of unsigned decimals is negative."""
+    if is_negative:
+        conversion_warning(token, 1690, mysql_error(1690, "DECIMAL UNSIGNED", "expression").message)
+
+
 @udf("my_no_log", ["BIGINT", "DOUBLE"], "DOUBLE", nulls=True)
 def no_logarithm(token: int, argument: float | None) -> None:
     """Return NULL, and warn if `argument` has no logarithm."""

@@ -23,7 +23,6 @@ from aurora_mysql.sql.udf.numeric import double_text, leading_integer, leading_n
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal_text import (
     datetime_text,
-    parse_datetime,
     read_datetime,
     read_moment,
     read_time,
@@ -358,16 +357,6 @@ def extract_text(text: str, unit: str, warn: int) -> int | None:
     return None if value is None else extract_time(value, unit)
 
 
-@udf("my_extract_number", ["DOUBLE", "VARCHAR", "BIGINT"], "BIGINT")
-def extract_number(number: float, unit: str, warn: int) -> int | None:
-    """Extract a unit with a time part from a number, which is read as a complete datetime or else as a time."""
-    if number >= LEAST_MOMENT:
-        timestamp = number_to_datetime(number, warn)
-        return None if timestamp is None else extract(timestamp, unit)
-    value = number_to_time(number, warn)
-    return None if value is None else extract_time(value, unit)
-
-
 def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedelta, date: dt.date | None) -> int:
     micros = time // _MICRO
     seconds, micro = divmod(micros, 1_000_000)
@@ -384,88 +373,6 @@ def _extract_fields(unit: str, year: int, month: int, day: int, time: dt.timedel
     for name in _UNITS[_UNITS.index(first) : _UNITS.index(last) + 1]:
         number = number * (1_000_000 if name == "MICROSECOND" else 100) + numbers[name]
     return number
-
-
-@udf("my_int_datetime", ["DOUBLE", "BIGINT"], "TIMESTAMP")
-def number_to_datetime(number: float, warn: int) -> dt.datetime | None:
-    """Convert a number of the form YYMMDD, YYYYMMDD, YYMMDDhhmmss or YYYYMMDDhhmmss."""
-    timestamp = None if number < 0 else parse_datetime(_with_century(int(number)))
-    if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{double_text(number)}'")
-    return timestamp
-
-
-def _with_century(number: int) -> str:
-    """Return the digits of a date or datetime with a four-digit year, or '' if `number` is neither."""
-    if number == 0:
-        return "00000000"
-    for low, high, century in (
-        (101, 691231, 20_000_000),
-        (700101, 991231, 19_000_000),
-        (10000101, 99991231, 0),
-        (101_000_000, 691231_235959, 20_000_000_000_000),
-        (700101_000000, 991231_235959, 19_000_000_000_000),
-        (10000101_000000, 99991231_235959, 0),
-    ):
-        if low <= number <= high:
-            return str(number + century)
-    return ""
-
-
-@udf("my_number_digits", ["DOUBLE", "BIGINT"], "VARCHAR")
-def number_digits(number: float, warn: int) -> str | None:
-    """Return the digits of a date or datetime with a four-digit year. Warn and return NULL for other numbers."""
-    if number_to_datetime(number, warn) is None:
-        return None
-    return _with_century(int(number))
-
-
-@udf("my_number_moment", ["DOUBLE", "BIGINT", "BIGINT"], "TIMESTAMP")
-def number_to_datetime_or_zero(number: float, rules: int, warn: int) -> dt.datetime | str | None:
-    """Convert like `number_to_datetime`, but also to a zero date if the bits `rules` allow it."""
-    timestamp, _ = read_moment("" if number < 0 else _with_century(int(number)), DateRules.from_bits(rules))
-    if timestamp is None:
-        conversion_warning(warn, 1292, f"Incorrect datetime value: '{double_text(number)}'")
-    return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
-
-
-#: 838:59:59 as a number.
-_MAX_TIME_NUMBER = 8385959
-#: In a time context, a number from here on is a complete datetime.
-LEAST_MOMENT = 10_000_000_000
-
-
-@udf("my_int_time", ["DOUBLE", "BIGINT"], "INTERVAL")
-def number_to_time(number: float, warn: int) -> dt.timedelta | None:
-    """Convert a number of the form hhmmss, or a complete datetime, to a time."""
-    if number >= LEAST_MOMENT:
-        # Unlike in a string, a zero month or day is invalid here.
-        timestamp = number_to_datetime(number, warn)
-        return None if timestamp is None else time_of(timestamp)
-    if abs(int(number)) > _MAX_TIME_NUMBER:
-        conversion_warning(warn, 1292, f"Truncated incorrect time value: '{double_text(number)}'")
-        return None
-    return to_time(f"{number:.6f}".rstrip("0").rstrip("."), warn)
-
-
-@udf("my_year", ["BIGINT", "BIGINT"], "BIGINT")
-def number_to_year(number: int, warn: int) -> int | None:
-    """Evaluate CAST(number AS YEAR). Numbers from 1 to 99 are the years from 1970 to 2069."""
-    if 0 < number < 100:
-        return number + (2000 if number < 70 else 1900)
-    if number and not 1901 <= number <= 2155:
-        conversion_warning(warn, 1292, f"Truncated incorrect YEAR value: '{number}'")
-        return None
-    return number
-
-
-@udf("my_text_year", ["VARCHAR", "BIGINT"], "BIGINT")
-def string_to_year(text: str, warn: int) -> int | None:
-    """Evaluate CAST(string AS YEAR). Unlike the number, the string '0' is 2000."""
-    if not re.match(r"\s*[+-]?[0-9]", text, re.ASCII):
-        conversion_warning(warn, 1525, f"Incorrect YEAR value: '{text[:128]}'")
-        return None
-    return number_to_year(leading_integer(text, warn) or 2000, warn)
 
 
 @udf("my_hms", ["INTERVAL", "VARCHAR"], "BIGINT")

@@ -7,7 +7,6 @@ import datetime as dt
 import re
 import string
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
@@ -54,6 +53,10 @@ _CALENDAR_SPECIFIER = re.compile(r"%[WawjUuVvXx]")
 
 
 def _format_zero(zero: ZeroDate, pattern: str) -> str | None:
+    if not zero.year and zero.month and zero.day:
+        # In MySQL, the year 0 has 365 days and begins on a Sunday, as 2006 does.
+        day = dt.datetime(2006, zero.month, 1) + dt.timedelta(zero.day - 1)
+        pattern = _SPECIFIER.sub(lambda code: _format_field(day, code[1]) if code[1] in "WawjUu" else code[0], pattern)
     if _CALENDAR_SPECIFIER.search(pattern) or (not zero.month and re.search(r"%[Mb]", pattern)):
         return None
     time = _EPOCH + zero.time_of_day()
@@ -113,22 +116,38 @@ _SKIPPED = {".": re.compile(r"[!-/:-@\[-`{-~]*"), "@": re.compile(r"[A-Za-z]*"),
 _WEEK_SPECIFIERS = {"U": ("Y", 0), "u": ("Y", 1), "V": ("X", 2), "v": ("x", 3)}
 
 
-@udf("my_str_to_date", ["VARCHAR", "VARCHAR", "BIGINT", "BIGINT"], "TIMESTAMP")
-def str_to_date(text: str, pattern: str, rules: int, warn: int) -> dt.datetime | str | None:
-    """Evaluate STR_TO_DATE. A pattern without a date gives a time on 0001-01-01.
+#: An option of STR_TO_DATE beside `DateRules.bits`: the result is a datetime even if the pattern has only a time.
+NEVER_TIME = 8
 
-    A day beyond the end of its month is accepted. A zero date, month or day is accepted if the bits `rules` allow it.
+
+def classify_pattern(pattern: str) -> str:
+    """Return "date", "datetime" or "time". A time may have a number of days."""
+    if not re.search("%[HhIkliSsfTrp]", pattern):
+        return "date"
+    return "datetime" if re.search("%[YymcMbjWawUuVvXx]", pattern) else "time"
+
+
+@udf("my_str_to_date", ["VARCHAR", "VARCHAR", "BIGINT", "BIGINT"], "TIMESTAMP")
+def str_to_date(text: str, pattern: str, options: int, warn: int) -> dt.datetime | str | None:
+    """Evaluate STR_TO_DATE. A time is counted from 0001-01-01.
+
+    A day beyond the end of its month is accepted. As in MySQL, NO_ZERO_DATE alone decides about a zero in any field.
     """
-    timestamp = parsed_moment(text, pattern)
-    if isinstance(timestamp, ZeroDate) and not replace(DateRules.from_bits(rules), invalid=True).allow(timestamp):
-        timestamp = None
+    timestamp, rest = _parse_moment(text, pattern) or (None, "")
+    if isinstance(timestamp, ZeroDate):
+        if not options & NEVER_TIME and classify_pattern(pattern) == "time":
+            timestamp = dt.datetime.min + dt.timedelta(timestamp.day) + timestamp.time_of_day()
+        elif 0 in (timestamp.year, timestamp.month, timestamp.day) and not DateRules.from_bits(options).zero:
+            timestamp = None
     if timestamp is None:
         conversion_warning(warn, 1411, f"Incorrect datetime value: '{text[:128]}' for function str_to_date")
+    elif rest.strip(string.whitespace):
+        conversion_warning(warn, 1292, f"Truncated incorrect {classify_pattern(pattern)} value: '{text[:128]}'")
     return encode_zero_date(timestamp) if isinstance(timestamp, ZeroDate) else timestamp
 
 
-def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
-    """Parse `text` by `pattern`, or return None. The rest of the pattern after the end of `text` is ignored."""
+def _parse_moment(text: str, pattern: str) -> tuple[dt.datetime | ZeroDate, str] | None:
+    """Return the value and the unread text, or None. The rest of the pattern after the end of `text` is ignored."""
     values: dict[str, int] = {}
     pm: bool | None = None
     position, i = 0, 0
@@ -202,14 +221,12 @@ def parsed_moment(text: str, pattern: str) -> dt.datetime | ZeroDate | None:
     if hour > 23 or minute > 59 or second > 59:
         return None
     year, month, day = (values.get(part, 0) for part in "Ymd")
-    if not re.search(r"%[YymcdeDMbjWawUuVvXx]", pattern) and re.search(r"%[HhIkliSsfp]", pattern):
-        return dt.datetime(1, 1, 1, hour, minute, second, micro)
     if month > 12 or day > 31:
         return None
     try:
-        return dt.datetime(year, month, day, hour, minute, second, micro)
+        return dt.datetime(year, month, day, hour, minute, second, micro), text[position:]
     except ValueError:
-        return ZeroDate(year, month, day, ((hour * 60 + minute) * 60 + second) * 1_000_000 + micro)
+        return ZeroDate(year, month, day, ((hour * 60 + minute) * 60 + second) * 1_000_000 + micro), text[position:]
 
 
 def _find_name(word: str, names: list[str]) -> int | None:

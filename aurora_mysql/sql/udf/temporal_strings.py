@@ -3,27 +3,28 @@
 from __future__ import annotations
 
 import datetime as dt
+from decimal import Decimal
 from typing import Any
 
-from aurora_mysql.catalog.values.temporal_parser import has_time_part
+from aurora_mysql.catalog.values.temporal_parser import has_time_part, is_dated_time
+from aurora_mysql.catalog.values.zero_date import LOOSE_DATE
 from aurora_mysql.sql.udf.diagnostics import zone_of
 from aurora_mysql.sql.udf.numeric import string_number
 from aurora_mysql.sql.udf.registry import udf
 from aurora_mysql.sql.udf.temporal import (
-    LEAST_MOMENT,
-    number_to_datetime,
-    number_to_time,
     sec_to_time,
     time_number,
     to_datetime,
     to_datetime_or_zero,
     to_time,
 )
+from aurora_mysql.sql.udf.temporal_numbers import LEAST_MOMENT, number_to_datetime, number_to_time
 from aurora_mysql.sql.udf.temporal_text import (
     datetime_text,
     is_moment,
     parse_datetime,
     read_datetime,
+    read_moment,
     time_of,
     time_text,
 )
@@ -44,6 +45,8 @@ def text_plus_time(text: str, time: dt.timedelta, dated: bool, warn: int) -> str
         except OverflowError:
             return None
         return datetime_text(timestamp, 6 if timestamp.microsecond else 0)
+    if is_dated_time(text) and read_moment(text, LOOSE_DATE)[0] is not None:
+        return None  # a date that the calendar lacks
     value = to_time(text, warn)
     if value is None:
         return None
@@ -73,8 +76,8 @@ def _read(text: str, dated: bool, warn: int) -> tuple[str, Any]:
     return ("datetime", parse_datetime(text, zone_of(warn))) if is_moment(text) else ("time", to_time(text, warn))
 
 
-@udf("my_number_made", ["DOUBLE", "BIGINT"], "VARCHAR")
-def number_to_temporal_string(number: float, warn: int) -> str | None:
+@udf("my_number_made", None, "VARCHAR")
+def number_to_temporal_string(number: float | Decimal, warn: int) -> str | None:
     """Format a number as a time, or as a datetime if it is a complete one."""
     if number < LEAST_MOMENT:
         time = number_to_time(number, warn)

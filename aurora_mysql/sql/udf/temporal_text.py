@@ -23,7 +23,7 @@ from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 
 def fraction_digits(text: str) -> int:
     """Return the number of fractional digits (0 to 6) in a datetime or time string."""
-    match = re.search(r":\d+\.(\d+)|(?:[T ]\d+|^\s*-?\d+)\.(\d+)\s*$", text, re.ASCII)
+    match = re.search(r":\d+\.(\d+)|(?:[T ]\d+(?:\.\d+\.\d+)?|^\s*-?\d*)\.(\d+)\s*$", text, re.ASCII)
     return min(len(match[1] or match[2]), 6) if match else 0
 
 

@@ -4,18 +4,16 @@ from __future__ import annotations
 
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal
 
-from aurora_mysql.catalog.values.wide_decimal import SCALE, from_bignum, to_bignum
+from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS, SCALE, from_bignum, to_bignum
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.udf.registry import udf
 
 _EXACT = Context(prec=300)
-#: A result with this many integer digits is out of range.
-_MAX_INTEGER_DIGITS = 81
 _ROUNDINGS = {"round": ROUND_HALF_UP, "truncate": ROUND_DOWN, "floor": ROUND_FLOOR, "ceil": ROUND_CEILING}
 
 
 def _check_range(value: Decimal, operation: str) -> str:
-    if value.adjusted() >= _MAX_INTEGER_DIGITS:
+    if value.adjusted() >= MAX_COMPUTED_DIGITS:
         raise mysql_error(1690, "DECIMAL", operation)
     return to_bignum(value)
 

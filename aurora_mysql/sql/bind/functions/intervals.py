@@ -11,6 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.operations.implicit_casts import ANY_DATETIME, cast_implicitly
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -19,7 +20,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     is_numeric_text,
     to_any_number,
     to_calendar_datetime,
-    to_double,
+    to_digits,
     to_int,
     to_number,
     to_text,
@@ -50,6 +51,8 @@ _DATE_CHARS, _DATETIME_CHARS = 10, 19
 
 def _bind_shift(binder: Binder, value: BoundExpr, amount: BoundExpr, unit: str, sign: int) -> BoundExpr:
     """Bind `value + sign * INTERVAL amount unit`. The keywords are the unit, the sign, and a pinned amount or None."""
+    if value.is_placeholder and unit not in DATE_UNITS:
+        value = cast_implicitly(binder, value, ANY_DATETIME)
     t, has_null = derive_shifted_type(value.type, amount, unit), "null" in (amount.type.kind, value.type.kind)
     count = None if has_null else _pin_operands(binder.context, value, amount, unit)
     name, is_date_string = "adddate" if sign > 0 else "subdate", not (t.temporal or has_null)
@@ -125,7 +128,7 @@ def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
         value = to_text(to_calendar_datetime(value))
     is_simple = "_" not in unit and (amount.type.integral or (amount.type.kind == "string" and unit != "SECOND"))
     if not value.type.temporal and not (is_simple and value.type.kind == "string" and unit != "MICROSECOND"):
-        text = call_udf(t, "my_number_digits", to_double(value), warns=True) if value.type.numeric else to_text(value)
+        text = call_udf(t, "my_number_digits", to_digits(value), warns=True) if value.type.numeric else to_text(value)
         return call_udf(t, "my_date_add_text", text, to_text(amount), unit, sign, warns=True)
     if t.kind == "time":
         return call_udf(t, "my_time_add", value, to_text(amount), unit, sign, warns=True)

@@ -63,6 +63,10 @@ def _bind_rounding(binder: Binder, e: FunctionCall) -> BoundExpr | None:
 @row_rule("round", "truncate", "floor", "ceiling")
 def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
     decimals = to_int(e.values[1]) if len(e.values) > 1 else constant(0)
+    if e.type.kind == "decimal" and e.args[0].type.display_scale is not None:  # its hidden digits are never kept
+        limit = constant(e.type.scale)
+        exceeds = tree.Comparison(types.BOOL, (decimals, limit), operator=">")
+        decimals = share([decimals], tree.Case(types.INT, (exceeds, limit, decimals)))
     if e.type.kind == "wide":
         how = constant(e.operation.removesuffix("ing"))
         return wide_decimals.call_wide(e.type, "my_wide_round", [to_any_number(e.values[0])], decimals, how)

@@ -168,6 +168,8 @@ def _bind_weight_string(binder: Binder, node: exp.WeightString, scope: Scope) ->
 @row_rule("weight_string")
 def _build_weight_string(context: BindContext, e: FunctionCall) -> Expr:
     (value,), (length,) = e.values, e.keywords
+    if value.type.integral or value.type.temporal:
+        return call_udf(e.type, "my_number_weight", value, int(value.type.is_unsigned_integer))
     if value.type.kind == "binary" or not value.type.textual:
         return value if value.type.textual else constant(None)
     require(length <= _MAX_PADDED_WEIGHTS)

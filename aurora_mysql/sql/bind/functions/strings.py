@@ -173,7 +173,7 @@ def _build_format(_: BindContext, e: FunctionCall) -> Expr:
         number = call_udf(types.DOUBLE, "my_round_double", number, compute(types.INT, max, decimals, constant(0)), 1)
     names = (tree.Coalesce(types.STRING, (to_text(one), constant("NULL"))) for one in e.values[2:])
     locales = (call_udf(types.STRING, "my_known_locale", name, warns=True) for name in names)
-    return share([decimals], call_udf(e.type, "my_format", to_text(number), decimals, *locales))
+    return share([decimals], call_udf(e.type, "my_format", conversions.to_stored_text(number), decimals, *locales))
 
 
 @row_rule("st_geohash")

@@ -17,8 +17,10 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     call_udf,
     cast,
     compute,
+    round_seconds,
     to_calendar_datetime,
     to_datetime,
+    to_digits,
     to_double,
     to_int,
     to_text,
@@ -30,8 +32,8 @@ from aurora_mysql.sql.bind.row_forms.dates import (
     check_calendar_date,
     check_date,
     convert,
+    find_stored_instant,
     make_shift_opcode,
-    round_datetime,
     to_local,
     to_utc,
 )
@@ -45,12 +47,14 @@ from aurora_mysql.sql.functions.scalar.clock import READS_UTC, UNIX_TIME_END
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import (
     ZERO_DATE_FUNCTION,
+    derive_parsed_type,
     derive_precision,
     find_strftime_pattern,
     is_datetime_literal,
 )
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import get_field_rules
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf import temporal_format
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE
@@ -73,7 +77,7 @@ _FORMATS = {
 }
 
 
-def _extract(e: FunctionCall, field: str) -> Expr:
+def _extract(context: BindContext, e: FunctionCall, field: str) -> Expr:
     (value,) = e.values
     if field in _TIME_FIELDS:
         return call(
@@ -81,12 +85,12 @@ def _extract(e: FunctionCall, field: str) -> Expr:
         )
     require(field in _DATE_FIELDS)
     if (name := _DATE_FIELDS[field]) in zero_dates.FIELDS:
-        date = check_calendar_date(value) if name == "last_day" else check_date(value)
+        date = check_date(value, get_field_rules(context.settings, value.type))
         return call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name])
     return call(e.type, {"date": name}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
 
 
-row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda _, e: _extract(e, e.operation))
+row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda context, e: _extract(context, e, e.operation))
 
 
 @binds_syntax("extract")
@@ -106,15 +110,15 @@ def _build_extract(context: BindContext, e: FunctionCall) -> Expr:
         return call_udf(e.type, "my_extract_time", value, unit)
     if has_time and not value.type.temporal:
         if value.type.numeric:
-            return call_udf(e.type, "my_extract_number", to_double(value), unit, warns=True)
+            return call_udf(e.type, "my_extract_number", to_digits(value), unit, warns=True)
         return call_udf(e.type, "my_extract_text", _to_temporal_text(e.args[0], has_date=False), unit, warns=True)
     if field == "week" or (has_time and "_" in field):
         return tree.PythonCall(
             e.type, (to_datetime(value),), function=zero_dates.encode_argument(udf("my_extract", unit))
         )
     if field != "year_month":
-        return _extract(e, field)
-    date = check_date(value)
+        return _extract(context, e, field)
+    date = check_date(value, get_field_rules(context.settings, value.type))
     year, month = (call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name]) for name in ("year", "month"))
     hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), year, constant(100))
     return share([date], call(e.type, make_opcode("arithmetic", "add", "signed"), hundreds, month))
@@ -179,9 +183,21 @@ def _bind_zero_date(binder: Binder, node: exp.Anonymous, _: Scope) -> BoundExpr:
     return make_call(binder, ZERO_DATE_FUNCTION, SqlType("datetime", scale=6, zero=2), (), value)
 
 
+@binds_call("str_to_date")
+def _bind_str_to_date(binder: Binder, e: FunctionCall) -> None:
+    """The keyword has the options of the UDF."""
+    pattern = e.args[1]
+    text = pattern.value
+    if isinstance(pattern, FunctionCall) and pattern.operation == "get_format" and pattern.keywords:
+        text = pattern.keywords[0]
+    varies = any(one.origin is not None for one in pattern.walk())
+    e.type = derive_parsed_type(text)
+    e.keywords = (binder.context.settings.date_rules.bits | (temporal_format.NEVER_TIME if varies else 0),)
+
+
 @row_rule("str_to_date")
-def _build_str_to_date(context: BindContext, e: FunctionCall) -> Expr:
-    parse = udf("my_str_to_date", context.settings.date_rules.bits, warns=True)
+def _build_str_to_date(_: BindContext, e: FunctionCall) -> Expr:
+    parse = udf("my_str_to_date", *e.keywords, warns=True)
     parsed = tree.PythonCall(types.datetime(6), tuple(map(to_text, e.values)), function=zero_dates.decode_result(parse))
     if e.type.kind == "time":
         return compute(e.type, lambda time: time - dt.datetime.min, cast(parsed.type, parsed, "datetime"))
@@ -202,7 +218,7 @@ def _to_temporal_text(e: BoundExpr, *, has_date: bool) -> Expr:
     value = get_operand(e)
     if e.type.numeric:
         return call_udf(
-            types.STRING, "my_number_digits" if has_date else "my_number_made", to_double(value), warns=True
+            types.STRING, "my_number_digits" if has_date else "my_number_made", to_digits(value), warns=True
         )
     return to_text(to_calendar_datetime(value) if e.is_date_string and not e.may_be_time else value)
 
@@ -270,16 +286,17 @@ def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
 
 def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Expr:
     pattern, locale = to_text(pattern), context.settings.lc_time_names
+    date = to_datetime(value, get_field_rules(context.settings, value.type))
     if locale != DEFAULT_LOCALE:
         function = zero_dates.encode_argument(udf("my_locale_date_format", locale))
-        return tree.PythonCall(t, (to_datetime(value), pattern), function=function)
+        return tree.PythonCall(t, (date, pattern), function=function)
     fallback = zero_dates.encode_argument(python(temporal_format.date_format))
-    return call(t, {"date": "format"}, to_datetime(value), pattern, fallback=fallback)
+    return call(t, {"date": "format"}, date, pattern, fallback=fallback)
 
 
 row_rule("date_format")(lambda context, e: _format(context, e.type, *e.values))
 row_rule("dayname")(lambda context, e: _format(context, e.type, to_calendar_datetime(e.values[0]), constant("%W")))
-row_rule("monthname")(lambda context, e: _format(context, e.type, check_calendar_date(e.values[0]), constant("%M")))
+row_rule("monthname")(lambda context, e: _format(context, e.type, e.values[0], constant("%M")))
 
 
 @binds_syntax("get_format")
@@ -300,6 +317,12 @@ def _build_clock(context: BindContext, e: FunctionCall) -> Expr:
     return now if t.kind == "datetime" else cast(t, now, t.kind)
 
 
+def _to_instant(context: BindContext, e: BoundExpr, local: Expr) -> Expr:
+    """Return `e` in UTC. As in MySQL, only a TIMESTAMP column avoids the conversion of its `local` time."""
+    stored = find_stored_instant(get_operand(e)) if e.type.is_timestamp else None
+    return stored or to_utc(local, context.settings)
+
+
 @row_rule("unix_timestamp")
 def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
     t, opcode = e.type, make_opcode("date", "to_epoch", e.type.scale)
@@ -307,7 +330,7 @@ def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
         return call(t, opcode, tree.CurrentTime(types.datetime()))
     # An invalid date, or one outside the range of Unix times, gives 0.
     (value,), zero = e.values, 0 if t.integral else Decimal(0).scaleb(-t.scale)
-    utc = to_utc(value if isinstance(value, tree.LocalTime) else to_calendar_datetime(value), context.settings)
+    utc = _to_instant(context, e.args[0], to_calendar_datetime(value))
     seconds = call(t, opcode, utc, fallback=python(_count_unix_seconds, t))
     invalid = tree.Case(t, (is_null(value), constant(None), tree.Constant(t, value=zero)))
     return share([value], tree.Coalesce(t, (seconds, invalid)))
@@ -356,4 +379,4 @@ def _bind_at_time_zone(binder: Binder, node: exp.AtTimeZone, scope: Scope) -> Bo
 
 @row_rule("at time zone")
 def _build_at_time_zone(context: BindContext, e: FunctionCall) -> Expr:
-    return round_datetime(e.type, to_utc(e.values[0], context.settings), "truncate")
+    return round_seconds(e.type, _to_instant(context, e.args[0], e.values[0]), "truncate")

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_number
 from aurora_mysql.sql.bind.operations.literals import bind_typed_literal
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, dates
@@ -24,11 +25,14 @@ from aurora_mysql.sql.bound_tree.tree import Expr, Parameter, Relabel
 from aurora_mysql.sql.functions import column_coercion
 from aurora_mysql.sql.parse.ddl.array_cast import misplaced_array_error
 from aurora_mysql.sql.parse.dialect import TYPED_LITERAL
+from aurora_mysql.sql.parse.grammar.data_types import HAS_BINARY_COLLATION
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_cast_type
 from aurora_mysql.sql.type_rules.collations import derive_collated_type
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 
+#: The greatest precisions p for which FLOAT(p) is a FLOAT and a DOUBLE.
+_FLOAT_BITS, _DOUBLE_BITS = 24, 53
 #: `BoundCast.target`, by sqlglot's name of the type.
 _TARGETS = {
     **dict.fromkeys(("CHAR", "VARCHAR", "CHARACTER_SET", "NCHAR", "TEXT", "NVARCHAR"), "string"),
@@ -42,7 +46,7 @@ _TARGETS = {
 def _bind_cast(binder: Binder, node: exp.Cast, scope: Scope) -> BoundExpr:
     if node.meta.get(TYPED_LITERAL):
         binder.context.pin_literals(node.this)
-        return bind_typed_literal(_get_type_name(node.to), str(node.this.this), binder.context.settings.tzinfo)
+        return bind_typed_literal(_get_type_name(node.to), str(node.this.this), binder.context.settings)
     binder.context.pin_literals(node.to)
     return bind_cast_to(binder, binder.bind(node.this, scope), node.to)
 
@@ -62,7 +66,15 @@ def bind_cast_to(binder: Binder, e: BoundExpr, to: exp.DataType) -> BoundCast:
         return binder.add_row_form(BoundCast("cast", t, (e,), target="geometry"), _make_cast)
     charset = get_charset(detail.name).name if target == "string" and detail is not None else None
     target, sizes = "binary" if charset == "binary" else target, [int(size.name) for size in to.expressions]
+    if target == "float" and len(sizes) == 1 and sizes[0] > _FLOAT_BITS:
+        target = "double"
+        if sizes[0] > _DOUBLE_BITS:
+            binder.context.warn_extension(mysql_error(1426, sizes[0], "CAST", _DOUBLE_BITS))
+    if target in types.NUMERIC:
+        e = prepare_number(binder, e)
     t = derive_cast_type(binder.context.settings, e.type, target, sizes, charset)
+    if to.meta.get(HAS_BINARY_COLLATION) and t.kind == "string":
+        t = replace(t, collation=f"{charset or t.charset}_bin")
     result = BoundCast("cast", t, (e,), target=target, length=sizes[0] if sizes else None, charset=charset)
     result.is_implicit = target == "binary"
     return binder.add_row_form(result, _make_cast)

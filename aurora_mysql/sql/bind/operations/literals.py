@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime as dt
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any
@@ -11,6 +10,8 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, get_charset
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
+from aurora_mysql.catalog.values.temporal_parser import time_of_day
+from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
@@ -19,6 +20,7 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
+from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.fingerprint import measure_literal
 from aurora_mysql.sql.parse.samples import REPETITION
@@ -27,7 +29,7 @@ from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.casts import derive_converted_type
 from aurora_mysql.sql.type_rules.literals import read_number
 from aurora_mysql.sql.type_rules.types import SqlType
-from aurora_mysql.sql.udf.temporal_text import fraction_digits, read_datetime, read_time
+from aurora_mysql.sql.udf.temporal_text import fraction_digits, read_moment, read_time
 
 #: The operations that don't need the value of a literal, and whose result's metadata doesn't show how it is written.
 _PLAIN_OPERATIONS = (exp.Predicate, exp.Add, exp.Sub, exp.Mul, exp.Div)
@@ -113,22 +115,23 @@ def try_literal_bytes(node: exp.Expression) -> bytes | None:
     return None
 
 
-def bind_typed_literal(kind: str, text: str, tz: dt.tzinfo) -> BoundExpr:
-    """Bind DATE'...', TIME'...' or TIMESTAMP'...', converting an offset to `tz`. Raises 1525 if invalid."""
+def bind_typed_literal(kind: str, text: str, settings: SessionSettings) -> BoundExpr:
+    """Bind DATE'...', TIME'...' or TIMESTAMP'...', in the session's time zone. Raises 1525 if invalid."""
     if len(text) > _MAX_TYPED_LITERAL_CHARS:
         raise mysql_error(1525, kind, text[:128])
     digits = fraction_digits(text)
     if kind == "TIME":
-        value, is_complete = read_time(text, tz)
+        value, is_complete = read_time(text, settings.tzinfo)
         if value is None or not is_complete:
             raise mysql_error(1525, "TIME", text)
         return _bind_written(types.time(digits), value)
-    parsed, is_complete = read_datetime(text, tz)
-    if parsed is None or not is_complete or (kind == "DATE" and parsed.time() != dt.time(0)):
+    parsed, is_complete = read_moment(text, settings.date_rules, settings.tzinfo)
+    if parsed is None or not is_complete or (kind == "DATE" and time_of_day(parsed)):
         raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
+    zero = 2 if isinstance(parsed, ZeroDate) else 0
     if kind == "DATE":
-        return _bind_written(types.DATE, parsed.date())
-    return _bind_written(types.datetime(digits), parsed)
+        return _bind_written(SqlType("date", zero=zero), parsed.date())
+    return _bind_written(SqlType("datetime", scale=digits, zero=zero), parsed)
 
 
 def _bind_written(t: SqlType, value: Value) -> BoundLiteral:

@@ -10,6 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_number
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -31,6 +32,7 @@ from aurora_mysql.sql.bind.row_forms.nodes import (
     logic,
     make_opcode,
     require,
+    share,
 )
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
@@ -87,11 +89,27 @@ def _bind_numbers(
     make_row_form: Callable[[BindContext, BoundExpr], Expr] | None,
 ) -> BoundExpr:
     """Bind an operator of two numbers. Its result is wide if the session asks for that and 38 digits may not do."""
-    context, (a, c) = binder.context, args
+    context, (a, c) = binder.context, (prepare_number(binder, arg) for arg in args)
     x, y = _derive_operand_type(context, a, c), _derive_operand_type(context, c, a)
     if should_widen(context.settings, t := derive_type(x, y)):
         t = derive_type(x := widen_type(x), y)
-    return binder.add_row_form(BoundArithmetic(operation, t, args, operand_types=(x, y)), make_row_form)
+    e = BoundArithmetic(operation, t, (a, c), operand_types=(x, y))
+    if operation == "sub" and t.kind in ("decimal", "wide") and _is_unsigned(a) and _is_unsigned(c):
+        e.checks_sign = SqlMode.NO_UNSIGNED_SUBTRACTION not in context.settings.sql_mode
+    return binder.add_row_form(e, _make_unsigned_difference if e.checks_sign else make_row_form)
+
+
+def _is_unsigned(e: BoundExpr) -> bool:
+    if e.type.kind in ("decimal", "wide") and e.operation in (*_SUMS_AND_PRODUCTS, "ifnull", "coalesce"):
+        return all(map(_is_unsigned, e.args))
+    return e.type.kind == "uint" or (e.type.declared is not None and e.type.declared.unsigned)
+
+
+def _make_unsigned_difference(context: BindContext, e: BoundExpr) -> Expr:
+    value = _make_arithmetic(context, e)
+    is_negative = tree.Comparison(types.BOOL, (value, constant(0)), operator="<")
+    check = tree.And(types.BOOL, (is_negative, call_udf(types.BOOL, "my_check_sign", is_negative, warns=True)))
+    return share([value], tree.Case(e.type, (check, constant(None), value)))
 
 
 def _derive_operand_type(context: BindContext, e: BoundExpr, other: BoundExpr) -> SqlType:
@@ -207,7 +225,7 @@ def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
 
 @binds(exp.Neg)
 def _bind_negation(binder: Binder, node: exp.Neg, scope: Scope) -> BoundExpr:
-    e = binder.bind(node.this, scope)
+    e = prepare_number(binder, binder.bind(node.this, scope))
     is_large = e.is_literal and e.type.kind == "uint"
     if is_large and e.value == 2**63 and isinstance(node.this, exp.Literal):
         return BoundExpr("neg", types.INT, (e,), row_form=constant(-(2**63)))

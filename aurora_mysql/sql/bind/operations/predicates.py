@@ -10,6 +10,7 @@ from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations import long_lists
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_compared, prepare_range
 from aurora_mysql.sql.bind.operations.operators import make_logic
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
@@ -68,6 +69,16 @@ def _pair_items(
     return pairs
 
 
+def _bind_pair(
+    binder: Binder, left: exp.Expression, right: exp.Expression, scope: Scope
+) -> tuple[BoundExpr, BoundExpr]:
+    a, c, placeholders = binder.bind(left, scope), binder.bind(right, scope), binder.context.plan_ctx.placeholders
+    return (
+        prepare_compared(binder, a, c, is_placeholder=left.meta.get("param") in placeholders),
+        prepare_compared(binder, c, a, is_placeholder=right.meta.get("param") in placeholders),
+    )
+
+
 @binds(*COMPARISONS)
 def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
     operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
@@ -84,7 +95,7 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
         if isinstance(query, exp.Select):
             query.meta[COMPARED] = True
     nodes = [sides] if left is None and right is None else _pair_items(left, right)
-    pairs = [(binder.bind(a, scope), binder.bind(c, scope)) for a, c in nodes]
+    pairs = [_bind_pair(binder, a, c, scope) for a, c in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
     e = BoundComparison(node.key, types.BOOL, [side for pair in pairs for side in pair], operator=operator)
@@ -104,7 +115,12 @@ def _bind_is(binder: Binder, node: exp.Is, scope: Scope, null_test: str = "NULL"
     if not isinstance(expected, exp.Null | exp.Boolean):
         raise unsupported("IS")
     test = null_test if isinstance(expected, exp.Null) else "TRUE" if expected.this else "FALSE"
-    return binder.add_row_form(BoundIs("is", types.BOOL, (e,), test=test), _make_is)
+    user = node.parent
+    while isinstance(user, exp.Paren | exp.And | exp.Or):
+        user = user.parent
+    is_filter = test == "NULL" and scope.clause == "where clause" and not isinstance(user, exp.Not | exp.Is)
+    result = BoundIs("is", types.BOOL, (e,), test=test, finds_zero_date=is_filter and is_null_if_zero(e))
+    return binder.add_row_form(result, _make_is)
 
 
 def _make_is(_: BindContext, e: BoundIs) -> Expr:
@@ -112,7 +128,7 @@ def _make_is(_: BindContext, e: BoundIs) -> Expr:
     if e.test in ("TRUE", "FALSE"):
         expected = constant(int(e.test == "FALSE"))
         return tree.Comparison(types.BOOL, (logic("not", to_condition(value)), expected), operator="<=>")
-    if e.test == "NULL" and is_null_if_zero(e.args[0]):
+    if e.finds_zero_date:
         is_zero = tree.Comparison(types.BOOL, (value, tree.Constant(types.DATE, value=ZERO_DATE)), operator="=")
         return tree.Or(types.BOOL, (is_null(value), is_zero))
     return is_null(value) if e.test == "NULL" else logic("not", is_null(value))
@@ -122,6 +138,7 @@ def _make_is(_: BindContext, e: BoundIs) -> Expr:
 def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> BoundExpr:
     context, args = binder.context, [binder.bind(node.args[key], scope) for key in ("this", "low", "high")]
     check_mix(context.settings, args, "between")
+    args = prepare_range(binder, args)
     prepared: list[Typed] = prepare_between(context.settings, args, _collate, _to_number, as_searched)
     for operator, limit in zip((">=", "<="), prepared[1:], strict=True):
         check_comparison(context, operator, prepared[0], limit, is_listed=True)

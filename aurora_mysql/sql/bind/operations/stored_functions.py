@@ -18,7 +18,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.operations.casts import bind_for_column
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column, to_displayed
+from aurora_mysql.sql.bind.row_forms.conversions import convert_for_column
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import STATEFUL_CALL
@@ -124,7 +124,7 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
 
 
 def _bind_argument(e: BoundExpr, kind: str) -> Expr:
-    value = to_displayed(get_row_form(e))
+    value = get_row_form(e)
     try:
         return value if e.type.numeric or not needs_conversion(e.type, kind) else convert_for_column(value, kind)
     except NoRowFormError:

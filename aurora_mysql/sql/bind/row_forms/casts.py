@@ -14,6 +14,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
     compute,
     is_numeric_text,
+    prepare_integer,
     to_any_number,
     to_bits,
     to_bytes,
@@ -44,7 +45,9 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
     t, length = e.type, e.length
     match e.target:
         case "int" | "uint" | "year":
-            return _cast_to_integer(e, unwrap_json(value, is_whole=True))
+            return _cast_to_integer(
+                e, unwrap_json(value, is_whole=True) if e.target == "year" else prepare_integer(value)
+            )
         case "decimal":
             return cast_to_decimal(t, unwrap_json(value), warns=True)
         case "double" | "float":

@@ -37,6 +37,7 @@ from aurora_mysql.sql.type_rules.collations import common_collation
 from aurora_mysql.sql.type_rules.comparisons import (
     ORDERED,
     adopt_character_set,
+    find_number_warning,
     find_rounded_scale,
     find_tolerance,
     is_exact_key_search,
@@ -52,7 +53,7 @@ from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.json_scalars import find_equal_integer
 from aurora_mysql.sql.udf.numeric import leading_number_text
-from aurora_mysql.sql.udf.temporal import number_to_datetime
+from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 from aurora_mysql.sql.udf.wide_decimals import wide
 
 COMPARISONS: dict[type, str] = {
@@ -99,8 +100,9 @@ def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, 
         return _compare_json(operator, *operands)
     elif a.type.numeric or c.type.numeric:
         operands = _to_numeric(context, operator, a, c), _to_numeric(context, operator, c, a)
-        if not is_listed and operator != "<=>" and (tolerance := find_tolerance(a, c)) is not None:
-            operands = _subtract_within(get_row_form(a), get_row_form(c), float(tolerance)), constant(0)
+        if not is_listed and (tolerance := find_tolerance(a, c)) is not None:
+            sides = get_row_form(a), get_row_form(c)
+            return _compare_with_zero(operator, _subtract_within(*sides, float(tolerance)), sides)
     elif "binary" in kinds:
         operands = to_bytes(operands[0]), to_bytes(operands[1])
     else:
@@ -131,6 +133,11 @@ def _compare_json(operator: str, *operands: Expr) -> Expr:
         sides = (one if one.type.integral else call(t, {"json": "integer"}, one, fallback=fallback) for one in operands)
         return tree.Comparison(types.BOOL, tuple(sides), operator="=")
     order = call(types.INT, {"json": "compare"}, *map(to_json, operands), fallback=udf("my_json_compare"))
+    return _compare_with_zero(operator, order, operands)
+
+
+def _compare_with_zero(operator: str, order: Expr, operands: Sequence[Expr]) -> Expr:
+    """Compare two operands by `order`, which has the sign of their difference."""
     test = tree.Comparison(types.BOOL, (order, constant(0)), operator=operator)
     if operator != "<=>":
         return test
@@ -153,6 +160,8 @@ def _to_temporal(context: BindContext, e: BoundExpr, other: BoundExpr, is_listed
         is_digits = date.type.kind != "time" and str(number.constant).isdigit()
         if is_digits and number_to_datetime(float(number.value), 0) is not None:
             return to_datetime(value) if e is number else value
+        if message := find_number_warning(context.settings, e, other):
+            return tree.PythonCall(e.type, (value,), function=_convert_literal(int, lambda _: message))
         return to_any_number(value)
     if e.type.temporal:
         return to_datetime(value) if e.type.kind == "time" and other.type.temporal and not is_time else value

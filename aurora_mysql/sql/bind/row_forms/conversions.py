@@ -117,6 +117,25 @@ def to_double(value: Expr) -> Expr:
     return number if number.type.kind == "double" else cast(types.DOUBLE, number, "double")
 
 
+def to_digits(value: Expr) -> Expr:
+    """Convert a number for a function that reads it as a date or a time."""
+    return to_number(value) if value.type.kind == "decimal" else to_double(value)
+
+
+def round_seconds(t: SqlType, value: Expr, rounding: str) -> Expr:
+    """Give a time or a datetime the fractional digits of `t`. `rounding` is "nearest" or "truncate"."""
+    body = udf(f"my_{'round' if rounding == 'nearest' else 'truncate'}_{t.kind}", t.scale)
+    fallback = zero_dates.decode_result(zero_dates.encode_argument(body))
+    return cast(t, value, "fraction", t.scale, rounding, fallback=fallback)
+
+
+def prepare_integer(value: Expr) -> Expr:
+    """Round a JSON number, a time or a datetime, which have their own rules, for a conversion to an integer."""
+    if value.type.temporal and value.type.scale:
+        return round_seconds(replace(value.type, scale=0), value, "nearest")
+    return unwrap_json(value, is_whole=True)
+
+
 def is_numeric_text(value: Expr) -> bool:
     """Return True if the number of a value is parsed from its characters."""
     if value.type.kind == "binary":
@@ -126,7 +145,7 @@ def is_numeric_text(value: Expr) -> bool:
 
 def to_int(value: Expr) -> Expr:
     """Convert to the nearest BIGINT, or a string to its leading integer."""
-    if is_numeric_text(value := unwrap_json(value, is_whole=True)):
+    if is_numeric_text(value := prepare_integer(value)):
         return cast(types.INT, to_text(value), "int", fallback=_parse_number("my_int", value.type))
     number = to_any_number(value)
     return number if number.type.kind == "int" else cast(types.INT, number, "int", fallback=wide_decimals.TO_INT)
@@ -134,7 +153,7 @@ def to_int(value: Expr) -> Expr:
 
 def to_bits(value: Expr) -> Expr:
     """Convert to the 64 bits of the nearest integer, or of a string's leading integer."""
-    if is_numeric_text(value := unwrap_json(value, is_whole=True)) and value.type.kind == "string":
+    if is_numeric_text(value := prepare_integer(value)) and value.type.kind == "string":
         return cast(types.UINT, value, "unsigned", fallback=udf("my_bits", warns=True))
     number = value if value.type.integral else to_any_number(value)
     if number.type.kind in ("uint", "bit"):
@@ -185,7 +204,9 @@ def _format_fixed(scale: int, number: float) -> str:
 
 def to_stored_text(value: Expr) -> Expr:
     """Convert to the string that a document or a string column gets."""
-    return value.stored if isinstance(value, tree.BranchValue) else to_text(value)
+    return (
+        value.stored if isinstance(value, tree.BranchValue) else to_text(relabel(value, value.type.with_all_digits()))
+    )
 
 
 def to_bytes(value: Expr) -> Expr:
@@ -223,7 +244,7 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
         )
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
     if value.type.numeric:
-        return tree.PythonCall(t, (to_double(value),), function=zero_dates.decode_result(parse))
+        return tree.PythonCall(t, (to_digits(value),), function=zero_dates.decode_result(parse))
     return call(t, {"convert": "datetime"}, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
 
 
@@ -235,7 +256,7 @@ def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
     if value.type.kind == "time" or isinstance(value, tree.DateString):
         return to_calendar_datetime(to_datetime(value))
     if value.type.numeric:
-        return call_udf(types.datetime(6), "my_int_datetime", to_double(value), warns=True)
+        return call_udf(types.datetime(6), "my_int_datetime", to_digits(value), warns=True)
     text = to_text(unwrap_json(value))
     return call(types.datetime(6), {"convert": "datetime"}, text, fallback=udf("my_datetime", warns=True))
 
@@ -243,7 +264,7 @@ def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
 def to_time(value: Expr) -> Expr:
     t = types.time(6)
     if value.type.numeric:
-        return call_udf(t, "my_int_time", to_double(value), warns=True)
+        return call_udf(t, "my_int_time", to_digits(value), warns=True)
     if value.type.temporal:
         return value if value.type.kind == "time" else cast(t, value, "time", fallback=zero_dates.TO_TIME)
     parse = udf("my_made_time" if isinstance(value, tree.DateString) else "my_time", warns=True)

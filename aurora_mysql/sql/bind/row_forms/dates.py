@@ -7,6 +7,7 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
+    round_seconds,
     to_calendar_datetime,
     to_datetime,
     to_time,
@@ -34,9 +35,14 @@ def to_local(value: Expr, settings: SessionSettings) -> Expr:
     return tree.LocalTime(value.type, (value,), opcode={"date": "from_utc"}, fallback=fallback)
 
 
+def find_stored_instant(value: Expr) -> Expr | None:
+    """Return the time in UTC from which `value` was converted. A local time may stand for two instants."""
+    while isinstance(value, tree.Relabel):
+        value = value.operands[0]
+    return value.operands[0] if isinstance(value, tree.LocalTime) else None
+
+
 def to_utc(value: Expr, settings: SessionSettings) -> Expr:
-    if isinstance(value, tree.LocalTime):
-        return value.operands[0]
     if settings.zone_name == "UTC":
         return value
     return call(value.type, {"date": "to_utc"}, value)
@@ -52,22 +58,13 @@ def check_calendar_date(value: Expr) -> Expr:
     return value if value.type.kind in ("date", "datetime", "null") else to_calendar_datetime(value)
 
 
-def round_datetime(t: SqlType, value: Expr, rounding: str) -> Expr:
-    body = udf("my_round_datetime" if rounding == "nearest" else "my_truncate_datetime", t.scale)
-    fallback = zero_dates.decode_result(zero_dates.encode_argument(body))
-    return cast(t, value, "fraction", t.scale, rounding, fallback=fallback)
-
-
 def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
     """Bind CAST to a date or a time, or a function that does the same."""
     rules = context.settings.date_rules
     if t.kind == "date":
         return cast(t, check_date(value, rules), "date", fallback=zero_dates.TO_DATE)
     rounding = "truncate" if rules.truncates_fractions else "nearest"
-    if t.kind == "datetime":
-        return round_datetime(t, to_datetime(value, rules), rounding)
-    fallback = udf("my_round_time" if rounding == "nearest" else "my_truncate_time", t.scale)
-    return cast(t, to_time(value), "fraction", t.scale, rounding, fallback=fallback)
+    return round_seconds(t, to_datetime(value, rules) if t.kind == "datetime" else to_time(value), rounding)
 
 
 def make_shift_opcode(unit: str, sign: int) -> tree.Opcode:

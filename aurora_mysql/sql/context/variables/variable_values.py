@@ -81,7 +81,10 @@ def _boolean(name: str, value: Value) -> bool:
 
 def _integer(name: str, variable: Variable, value: Value, warn: Warn) -> Value:
     if name == "timestamp" and isinstance(value, int | float | Decimal):
-        if not 0 <= value <= _MAX_TIMESTAMP_S:
+        if value < 0:
+            warn("Warning", 1292, f"Truncated incorrect timestamp value: '{value}'")
+            return 0
+        if value > _MAX_TIMESTAMP_S:
             raise mysql_error(1231, name, value)
         return value if isinstance(value, int) else float(value)
     if isinstance(value, bool) or not isinstance(value, int):

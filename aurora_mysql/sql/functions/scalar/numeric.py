@@ -114,7 +114,7 @@ def derive_rounded_type(settings: SessionSettings, t: SqlType, places: int | Non
         return types.DOUBLE
     if should_widen(settings, t) or (places is not None and types.must_be_wide(t.precision - t.scale, places)):
         t = widen_type(t)
-    scale = t.scale if places is None else max(0, min(places, types.MAX_SCALE))
+    scale = t.decimals if places is None else max(0, min(places, types.MAX_SCALE))
     digits = t.precision - t.scale + scale
     return wide(digits + 1, scale) if t.kind == "wide" else types.decimal(digits + half, scale)
 
@@ -164,7 +164,7 @@ def _round_integer(value: int, places: int, half: bool) -> int:
 
 def find_integer_literal(e: BoundExpr) -> BoundExpr:
     """Return the node to pin for :func:`read_constant_integer`: `e`, or the integer that it negates."""
-    return e.args[0] if e.operation == "neg" and e.args and e.args[0].type.kind == "int" else e
+    return e.args[0] if e.operation == "neg" and e.args and e.args[0].type.kind in ("int", "uint") else e
 
 
 def read_constant_integer(e: BoundExpr) -> int | None:

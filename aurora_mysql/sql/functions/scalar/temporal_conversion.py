@@ -121,15 +121,12 @@ _formatter("time_format", args=(TIME, STRING))(temporal_format.time_format)
 _formatter("date_format", args=(DATETIME_OR_ZERO, STRING))(temporal_format.date_format)
 
 
-def _derive_parsed_type(args: Sequence[Typed]) -> SqlType:
-    """The result type depends on the specifiers of a literal pattern."""
-    if not isinstance(pattern := args[1].value, str):
+def derive_parsed_type(pattern: object) -> SqlType:
+    """Return the type of STR_TO_DATE, which depends on the specifiers of a pattern that is a known string."""
+    if not isinstance(pattern, str):
         return SqlType("datetime", scale=6, zero=2)
-    if not any(f"%{specifier}" in pattern for specifier in "HhIkliSsfTrp"):
-        return SqlType("date", zero=2)
-    has_date = any(f"%{specifier}" in pattern for specifier in "YymcdeDMbjWawUuVvXx")
-    digits = 6 if "%f" in pattern else 0
-    return SqlType("datetime", scale=digits, zero=2) if has_date else types.time(digits)
+    kind = temporal_format.classify_pattern(pattern)
+    return SqlType(kind, scale=6 if "%f" in pattern else 0, zero=0 if kind == "time" else 2)
 
 
-declare("str_to_date", args=(STRING, STRING), returns=_derive_parsed_type, pins=slice(1, 2))
+declare("str_to_date", args=(STRING, STRING), pins=slice(1, 2))

@@ -9,7 +9,7 @@ from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic
 from aurora_mysql.sql.lower.duckdb import wide_decimals
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_double, as_number, as_string, evaluate_once
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
 from aurora_mysql.sql.lower.duckdb.wide_decimals import as_wide
@@ -29,6 +29,14 @@ def _lower_numbers(lowering: Lowering, node: BoundArithmetic) -> list[TypedSql]:
 
 @lowers(*_SYMBOLS)
 def _lower_sum_or_product(lowering: Lowering, node: BoundArithmetic) -> str | TypedSql:
+    result = _combine(lowering, node)
+    if not node.checks_sign:
+        return result
+    form = f"CASE WHEN {{0}} >= 0 THEN {{0}} WHEN my_check_sign({{0}} < 0, {WARN}) IS NULL THEN {{0}} END"
+    return evaluate_once(result if isinstance(result, str) else result.sql, form.format)
+
+
+def _combine(lowering: Lowering, node: BoundArithmetic) -> str | TypedSql:
     (x, y), op, t = _lower_numbers(lowering, node), _SYMBOLS[node.operation], node.type
     if t.kind == "double":
         return f"({as_double(x)} {op} {as_double(y)})"

@@ -30,6 +30,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     numeric_operand,
     with_sql,
     writes_operand_once,
+    zero_literal,
 )
 from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
@@ -125,7 +126,7 @@ def _cast_wide(e: TypedSql, t: SqlType) -> str:
 
 
 def _cast_year(e: TypedSql) -> str:
-    e = numeric_operand(e)
+    e = numeric_operand(e, whole=not e.type.temporal)
     if e.type.textual:
         return f"my_text_year({as_string(e)}, {WARN})"
     if e.type.temporal:
@@ -200,7 +201,13 @@ def _lower_collate(lowering: Lowering, node: BoundExpr) -> TypedSql:
     return apply_collation(lowering.lower(node.args[0]), str(node.type.collation))
 
 
-@lowers("of_column", shares_operands=False)
+@lowers("year_start")
+def _lower_year_start(lowering: Lowering, node: BoundExpr) -> str:
+    year = lowering.lower(node.args[0]).sql
+    return f"CASE WHEN {year} = 0 THEN {zero_literal('date')} ELSE make_date({year}, 1, 1) END"
+
+
+@lowers("of_column", "implicit_cast", shares_operands=False)
 def _lower_declared_value(lowering: Lowering, node: BoundExpr) -> str:
     sql = cast_to(lowering.lower(node.args[0]), node.type)
     return f"CAST({sql} AS FLOAT)" if node.type.kind == "float" else sql

@@ -119,7 +119,7 @@ def as_string(e: TypedSql) -> str:
 
 def as_stored_string(e: TypedSql) -> str:
     """Convert to the string that a document or a string column gets."""
-    return _format(e) if e.branch_text is None else e.branch_text.stored
+    return _format(replace(e, type=e.type.with_all_digits())) if e.branch_text is None else e.branch_text.stored
 
 
 @writes_operand_once
@@ -202,10 +202,12 @@ def bit_bytes(e: TypedSql) -> TypedSql:
 def numeric_operand(e: TypedSql, *, whole: bool = True) -> TypedSql:
     """Prepare `e` for a caller that parses strings as numbers itself.
 
-    JSON becomes numeric text (rounded if `whole`). Hexadecimal literals, ENUMs and SETs become numbers.
+    JSON becomes numeric text, and hexadecimal literals, ENUMs and SETs numbers. `whole` rounds JSON and times.
     """
     if e.type.kind == "json":
         return json_number_string(e, whole)
+    if whole and e.type.temporal and e.type.scale:
+        return TypedSql(f"my_round_{e.type.kind}({e.sql}, 0)", replace(e.type, scale=0), facts=e.facts)
     return as_number(e) if e.is_hex_number or e.type.is_enum_or_set else e
 
 
@@ -284,6 +286,11 @@ def as_double(e: TypedSql) -> str:
         # Include the digits of a quotient beyond its display scale.
         return f"CAST(my_wide_text({n.sql}, {WIDE_SCALE}) AS DOUBLE)"
     return n.sql if n.type.kind == "double" else f"CAST({n.sql} AS DOUBLE)"
+
+
+def as_digits(e: TypedSql) -> str:
+    """Convert a number for a UDF that reads it as a date or a time."""
+    return e.sql if e.type.kind == "decimal" else as_double(e)
 
 
 #: Every integer with this many digits fits in a BIGINT.
@@ -387,7 +394,7 @@ def as_calendar_datetime(e: TypedSql) -> str:
     if e.type.temporal or e.type.kind == "null":
         return as_datetime(e)
     if e.type.numeric:
-        return f"my_int_datetime({as_double(e)}, {WARN})"
+        return f"my_int_datetime({as_digits(e)}, {WARN})"
     return duckdb_forms.string_to_datetime(temporal_string(e), f"my_datetime({temporal_string(e)}, {WARN})")
 
 
@@ -412,7 +419,7 @@ def as_datetime(e: TypedSql, rules: DateRules = LOOSE_DATE) -> str:
         case "null":
             return "CAST(NULL AS TIMESTAMP)"
     if e.type.numeric:
-        return f"my_number_moment({as_double(e)}, {rules.bits}, {WARN})"
+        return f"my_number_moment({as_digits(e)}, {rules.bits}, {WARN})"
     if e.is_date_string:
         return f"my_made_moment({e.sql}, {TODAY}, {rules.bits}, {WARN})"
     return duckdb_forms.string_to_datetime(temporal_string(e), f"my_moment({temporal_string(e)}, {rules.bits}, {WARN})")
@@ -438,7 +445,7 @@ def as_time(e: TypedSql) -> str:
     if e.is_date_string:
         return f"my_made_time({e.sql}, {WARN})"
     if e.type.numeric:
-        return f"my_int_time({as_double(e)}, {WARN})"
+        return f"my_int_time({as_digits(e)}, {WARN})"
     return f"my_time({temporal_string(e)}, {WARN})"
 
 
@@ -467,7 +474,7 @@ def _format_json(e: TypedSql) -> str:
         case "double" | "float":
             return evaluate_once(as_double(e), duckdb_forms.json_double)
         case "decimal" | "wide":
-            return duckdb_forms.json_tagged(JsonTag.DECIMAL, as_string(e))
+            return duckdb_forms.json_tagged(JsonTag.DECIMAL, as_stored_string(e))
         case "date":
             return duckdb_forms.json_tagged(JsonTag.DATE, f"'\"' || {as_string(e)} || '\"'")
         case "datetime":

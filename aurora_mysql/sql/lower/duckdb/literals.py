@@ -6,6 +6,7 @@ import datetime as dt
 from decimal import Decimal
 
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
+from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral, SessionValue, SuppliedValue
 from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.lower.duckdb.casts import convert_charset
@@ -44,6 +45,8 @@ def _write_constant(node: BoundLiteral) -> str:
             return blob_literal(node.value)
         case "time":
             return f"to_microseconds({node.written // dt.timedelta(microseconds=1)})"
+        case "date" | "datetime" if isinstance(node.written, ZeroDate):
+            return f"CAST('{encode_zero_date(node.written)}' AS {types.duckdb_type(node.type)})"
         case "wide":
             int_part, _, fraction = node.written.partition(".")
             return f"CAST('{to_bignum(Decimal(f'{int_part or 0}.{fraction[: types.MAX_SCALE]}'))}' AS BIGNUM)"

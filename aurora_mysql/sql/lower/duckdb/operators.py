@@ -49,6 +49,7 @@ from aurora_mysql.sql.type_rules.collations import (
 from aurora_mysql.sql.type_rules.comparisons import (
     ORDERED,
     adopt_character_set,
+    find_number_warning,
     find_rounded_scale,
     find_tolerance,
     is_exact_key_search,
@@ -62,7 +63,7 @@ from aurora_mysql.sql.type_rules.literals import (
 )
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number_text
-from aurora_mysql.sql.udf.temporal import number_to_datetime
+from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 
 
 def convert_literal(builder: Builder, e: TypedSql, convert: Any, duckdb_type: str, warning_for: Any = None) -> str:
@@ -244,6 +245,8 @@ def _temporal_operand(builder: Builder, e: TypedSql, other: TypedSql, is_listed:
         is_bound_date = kind == "date" and e.param_index is not None
         duckdb_type = "" if is_bound_date else "INTERVAL" if kind == "time" else "TIMESTAMP"
         return convert_literal(builder, e, literal.convert, duckdb_type, literal.warning_for)
+    if message := find_number_warning(builder.settings, e, other):
+        return convert_literal(builder, e, int, "BIGINT", lambda _: message)
     if e.type.numeric:
         return as_calendar_datetime(e) if kind != "time" and _is_date_literal(e) else as_number(e).sql
     if kind == "time":
@@ -295,7 +298,9 @@ def _to_exact_key(text: TypedSql) -> str:
 def compare(builder: Builder, op: str, a: TypedSql, c: TypedSql, *, is_listed: bool = False) -> str:
     """Lower ``a op c``, where `op` is one of = <> < <= > >= <=>. `is_listed` within IN, BETWEEN and CASE."""
     a, c = adopt_character_set(a, c)
-    if not is_listed and op != "<=>" and (difference := _try_fixed_difference(a, c)) is not None:
+    if not is_listed and (difference := _try_fixed_difference(a, c)) is not None:
+        if op == "<=>":
+            return f"COALESCE({difference} = 0, {a.sql} IS NULL AND {c.sql} IS NULL)"
         return f"({difference} {op} 0)"
     symbol = "IS NOT DISTINCT FROM" if op == "<=>" else op
     if op in ("=", "<=>"):

@@ -19,7 +19,6 @@ from aurora_mysql.sql.type_rules.comparisons import (
     can_fold,
     has_list_collation,
     is_integer_list,
-    is_null_if_zero,
     pair_rows,
     prepare_between,
 )
@@ -47,7 +46,7 @@ def _lower_comparison(lowering: Lowering, node: BoundComparison) -> str:
 @lowers(BoundIs)
 def _lower_is(lowering: Lowering, node: BoundIs) -> str:
     e = lowering.lower(node.args[0])
-    if node.test == "NULL" and e.type.zero and is_null_if_zero(e):
+    if node.finds_zero_date and e.type.zero:
         return f"({e.sql} IS NULL OR {e.sql} = {zero_literal(e.type.kind)})"
     return f"({as_boolean(e) if node.test in ('TRUE', 'FALSE') else e.sql} IS {node.test})"
 

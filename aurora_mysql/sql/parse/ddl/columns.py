@@ -156,7 +156,9 @@ def _build_type(
         return ColumnType(base, length, scale, unsigned=unsigned, zerofill=zerofill)
     if base == "bit":
         width = length if length is not None else 1
-        if width > 64 or width == 0:
+        if not width:
+            raise mysql_error(3013, name)
+        if width > 64:
             raise mysql_error(1439, name, 64)
         return ColumnType("bit", width)
     if base in _TEMPORAL:

@@ -17,6 +17,9 @@ _CAST_TYPES = {
     **dict.fromkeys(word_set("POINT LINESTRING POLYGON GEOMETRYCOLLECTION GEOMCOLLECTION"), 0),
     **dict.fromkeys(word_set("MULTIPOINT MULTILINESTRING MULTIPOLYGON"), 0),
 }
+_IMPLIED_CHARSETS = {"ASCII": "latin1", "UNICODE": "ucs2", "NCHAR": "utf8mb3"}
+#: The key in the meta of the type ``CHAR BINARY``.
+HAS_BINARY_COLLATION = "has_binary_collation"
 #: sqlglot's type for each name of one or two words.
 TYPES = {
     words: exp.DType[token.name]
@@ -41,7 +44,8 @@ def _parse_size(cursor: GrammarCursor) -> Node:
 
 
 def parse_cast_type(cursor: GrammarCursor) -> Node:
-    name = cursor.expect_any(_CAST_TYPES)
+    is_national = cursor.accept("NATIONAL", "CHAR") or cursor.accept("NATIONAL", "CHARACTER")
+    name = "NCHAR" if is_national else cursor.expect_any(_CAST_TYPES)
     if name not in TYPES:
         return exp.DataType(this=exp.DType.USERDEFINED, kind=cursor.tokens[cursor.position - 1].strip("`"))
     if name in ("SIGNED", "UNSIGNED"):
@@ -55,12 +59,14 @@ def parse_cast_type(cursor: GrammarCursor) -> Node:
             sizes.append(_parse_size(cursor))
         cursor.expect(")")
     # The presence of `nested` distinguishes a cast with a character set from CONVERT ... USING.
-    node = make_node(exp.DataType, this=TYPES[name], expressions=sizes, nested=False)
+    node = make_node(exp.DataType, this=TYPES["DOUBLE" if name == "REAL" else name], expressions=sizes, nested=False)
     if "CHAR" in name:
-        if charset := accept_charset(cursor):
+        is_binary = cursor.accept("BINARY")
+        implied = _IMPLIED_CHARSETS.get(cursor.accept_any(("ASCII", "UNICODE")) or name)
+        if charset := accept_charset(cursor) or (implied and exp.Var(this=implied)):
             node.args.update(this=exp.DType.CHARACTER_SET, kind=charset)
-        if cursor.accept_any(("BINARY", "ASCII", "UNICODE")):
-            cursor.refuse()
+        if is_binary or cursor.accept("BINARY"):
+            node.meta[HAS_BINARY_COLLATION] = True
         if cursor.accept("COLLATE"):
             if charset:
                 cursor.refuse()

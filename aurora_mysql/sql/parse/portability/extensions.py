@@ -94,6 +94,15 @@ def _default(tokens: TokenWindow) -> FormWarning | None:
     return extension(1064, "A default expression without parentheses") if is_call and not is_standard else None
 
 
+def _year_width(tokens: TokenWindow) -> FormWarning | None:
+    has_width = tokens.defines_table and tokens[1] == "(" and tokens[2].isdigit() and tokens[2] != "4"
+    return extension(1818, "A YEAR with a width other than 4") if has_width else None
+
+
+def _clock_digits(tokens: TokenWindow) -> FormWarning | None:
+    return extension(1064, "A negative precision") if (tokens[1], tokens[2]) == ("(", "-") else None
+
+
 def _persistent(tokens: TokenWindow) -> FormWarning | None:
     return extension(1064, "PERSISTENT for STORED") if tokens.defines_table and tokens[-1] == ")" else None
 
@@ -120,4 +129,6 @@ RULES: dict[str, Rule] = {
     "DEFAULT": _default,
     "PERSISTENT": _persistent,
     "TYPE": _table_type,
+    "YEAR": _year_width,
+    **dict.fromkeys(("NOW", "SYSDATE", "CURTIME"), _clock_digits),
 }

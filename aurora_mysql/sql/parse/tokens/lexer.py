@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
-from aurora_mysql.catalog.values.wide_decimal import MAX_WIDE_DIGITS
+from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS, MAX_WIDE_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.parse.tokens.keywords import RESERVED
 from aurora_mysql.sql.parse.tokens.scanner import SLICE_CHARS, make_matcher, string_slices
@@ -184,9 +184,9 @@ def _parse_number(text: str) -> int | float | Decimal:
 
 def parse_integer(digits: str) -> int:
     """Parse an integer literal. Values too large for any column are clamped, because converting them is slow."""
-    if len(digits) > MAX_WIDE_DIGITS and len(digits.lstrip("0")) > MAX_WIDE_DIGITS:
+    if len(digits) > MAX_COMPUTED_DIGITS and len(digits.lstrip("0")) > MAX_COMPUTED_DIGITS:
         return _TOO_LARGE
-    return int(digits[-MAX_WIDE_DIGITS:])
+    return int(digits[-MAX_COMPUTED_DIGITS:])
 
 
 def parse_double(text: str) -> float:

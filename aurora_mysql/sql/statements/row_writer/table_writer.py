@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -24,6 +26,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_values import statement_time, to_session_time
 from aurora_mysql.sql.functions.column_coercion import for_column
 from aurora_mysql.sql.lower.rows.assembler import Data
+from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.triggers import TableTriggers
@@ -69,8 +72,8 @@ class TableWriter:
         self.unique = table.unique_indexes
         #: The indexes whose values the row writer claims, in the order of their numbers.
         self.claimed = (*self.unique, *(index for index in table.indexes if index.kind == UNIQUE_MULTI_VALUED))
-        #: Keyed by (settings, lenient).
-        self._converters: dict[tuple[SessionSettings, bool], list[Converter]] = {}
+        #: The day that SET TIMESTAMP has fixed and the converters for it, by (settings, lenient).
+        self._converters: dict[tuple[SessionSettings, bool], tuple[dt.date | None, list[Converter]]] = {}
         self._normalizers: dict[str, Callable[[Sequence[Value]], Key]] = {}
         self._defaults: dict[str, Value] = {}
         self._default_expressions: dict[str, RowExpression] = {}
@@ -136,16 +139,17 @@ class TableWriter:
 
     def get_converters(self, ctx: SessionContext, *, lenient: bool = False) -> list[Converter]:
         key = (ctx.settings, lenient)
-        converters = self._converters.get(key)
-        if converters is None:
+        today = to_session_time(statement_time(ctx), ctx).date() if ctx.variables.get("timestamp") else None
+        day, converters = self._converters.get(key, (None, None))
+        if converters is None or day != today:
             strict, tz = ctx.settings.strict and not lenient, ctx.settings.tzinfo
-            dates = ctx.settings.date_rules.with_callback(
+            dates = replace(ctx.settings.date_rules, today=today).with_callback(
                 partial(self.engine.irregular_values.add, self.table.id, Irregular.DATES)
             )
             converters = [
                 converter(column, strict=strict, zone=tz, table=self.table.name, dates=dates) for column in self.columns
             ]
-            self._converters[key] = converters
+            self._converters[key] = today, converters
         return converters
 
     async def compute_default(
@@ -157,6 +161,9 @@ class TableWriter:
             MySQLError: 1364 in strict mode when the column has no default.
         """
         expression = self._default_expressions.get(column.name)
+        if expression is not None and column.type.name == "timestamp" and is_current_timestamp(column.default):
+            # The local time has `fold` set in the hour that is repeated, so the converter finds the same instant.
+            return to_session_time(_current_time(column, ctx).replace(tzinfo=dt.UTC), ctx)
         if expression is not None:
             return await expression.evaluate(row, (), ctx, tx)
         if column.name in self._defaults:

@@ -38,7 +38,9 @@ pub fn format<'a>(column: &Column, value: Value<'a>, out: &'a mut Vec<u8>) -> Re
             Ok(small) => append_padded(out, small, 0),
             Err(_) => append_padded(out, number, 0),
         },
-        (Type::Float | Type::Double, Value::Float(number)) if (1..NOT_FIXED).contains(&column.decimals) => {
+        (Type::Float | Type::Double, Value::Float(number))
+            if column.decimals < NOT_FIXED && (column.decimals > 0 || number.fract() == 0.0) =>
+        {
             append_fixed(out, require_finite(number)?, column.decimals);
         }
         (Type::Float, Value::Float(number)) => append_float(out, require_finite(number)?)?,
@@ -122,6 +124,9 @@ fn append_double(out: &mut Vec<u8>, number: f64) -> Result<()> {
 fn append_fixed(out: &mut Vec<u8>, number: f64, decimals: usize) {
     if number.abs() < LARGE_DOUBLE {
         return out.extend_from_slice(format!("{number:.decimals$}").as_bytes());
+    }
+    if decimals == 0 {
+        return out.extend(number.to_string().bytes());
     }
     // A double this large has at most one significant decimal.
     let text = if number.fract() == 0.0 { format!("{number}.0") } else { format!("{number:.1}") };

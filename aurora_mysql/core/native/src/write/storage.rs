@@ -134,7 +134,7 @@ impl Storage {
                 let fits = number.units.unsigned_abs() < 10u128.checked_pow(precision)?;
                 number.to_value(arena).filter(|_| fits && !(is_unsigned && number.units < 0))
             }
-            (Self::Double, _) => to_double(value).map(Value::Float),
+            (Self::Double, _) => to_double(value).filter(|it| it.is_finite()).map(Value::Float),
             (Self::Text { .. }, Value::Int(number)) => self.convert(
                 Value::Text(arena.alloc_str(itoa::Buffer::new().format(number)).as_bytes()),
                 false,

@@ -39,7 +39,9 @@ def _lower_unix_timestamp(call: SqlCall) -> str:
     source = zero_dates.null_if_zero(value.sql, value.type.kind) if value.type.zero else as_calendar_datetime(value)
     if value.type.kind == "date":
         source = f"CAST({source} AS TIMESTAMP)"
-    if zone != "UTC":
+    if value.utc_sql:
+        source = zero_dates.null_if_zero(value.utc_sql, "datetime")
+    elif zone != "UTC":
         source = f"my_convert_tz({source}, {text_literal(zone)}, 'UTC')"
     last = UNIX_TIME_END * 1_000_000 - 1
     micros = evaluate_once(

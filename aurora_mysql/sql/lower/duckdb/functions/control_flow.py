@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_literal, measure_datetime_type
+from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string
@@ -35,11 +36,20 @@ def _lower_extreme(call: SqlCall) -> str:
     (t,) = call.node.keywords
     values = ", ".join([as_number(arg).sql for arg in args] if t.kind == "bool" else convert_branches(args, t))
     unless_null = f"CASE WHEN {' OR '.join(f'{arg.sql} IS NULL' for arg in args)} THEN NULL ELSE"
+    if t.zero == 2:
+        return f"{unless_null} {_choose_date(name, convert_branches(args, t), t.kind)} END"
     if t.kind != "string":
         return f"{unless_null} {name}({values}) END"
     # DuckDB's functions ignore collations.
     as_strings = f"my_{name}('{t.collation or CONNECTION_COLLATION}', {values})"
     return f"{unless_null} {_extreme_date_sql(call, as_strings)} END" if call.node.is_date_string else as_strings
+
+
+def _choose_date(name: str, dates: list[str], kind: str) -> str:
+    """Choose among dates that may have a zero month or day, which DuckDB sorts after all others. Infinity is least."""
+    key = f"CASE WHEN isfinite(date_) THEN {zero_dates.sort_key('date_', kind)} ELSE -1 END"
+    keyed = f"list_transform([{', '.join(dates)}], lambda date_: {{k: {key}, v: date_}})"
+    return f"struct_extract(list_{'max' if name == 'greatest' else 'min'}({keyed}), 'v')"
 
 
 def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
@@ -57,7 +67,7 @@ def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
         else f"COALESCE({as_datetime(TypedSql(as_string(arg), types.STRING))}, {invalid})"
         for arg in args
     ]
-    extreme = f"{name}({', '.join(datetimes)})"
+    extreme = _choose_date(name, datetimes, "datetime")
     zero = max(arg.type.zero if arg.type.temporal else 1 for arg in args)
     if t.kind == "date":
         result = as_string(TypedSql(f"CAST({extreme} AS DATE)", SqlType("date", zero=zero)))

@@ -70,5 +70,6 @@ def _lower_format(call: SqlCall) -> str:
     if value.type.kind in ("double", "float"):
         # A DOUBLE is rounded half to even first: 0.25 becomes 0.2.
         value = TypedSql(f"my_round_double({as_double(value)}, greatest({as_integer(args[1])}, 0), TRUE)", types.DOUBLE)
+    value = TypedSql(value.sql, value.type.with_all_digits(), facts=value.facts)
     locales = [TypedSql(f"my_known_locale(COALESCE({as_string(a)}, 'NULL'), {WARN})", types.STRING) for a in args[2:]]
     return call.udf_call(call.coerce([value, args[1], *locales]))

@@ -16,7 +16,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_number,
     as_string,
     as_unsigned,
-    round_to_display_scale,
 )
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.lowering import Lowering, lowers
@@ -72,7 +71,7 @@ def _argument(e: TypedSql) -> str:
         return f"CAST(CAST({e.sql} AS VARCHAR) AS DOUBLE)"
     if e.type.kind == "wide":
         return as_string(e)
-    return round_to_display_scale(e).sql
+    return e.sql
 
 
 @lowers(BoundStoredCall, shares_operands=False)

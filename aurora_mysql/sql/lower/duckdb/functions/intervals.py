@@ -11,7 +11,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     TypedSql,
     as_calendar_datetime,
     as_datetime,
-    as_double,
+    as_digits,
     as_integer,
     as_number,
     as_string,
@@ -83,7 +83,7 @@ def _lower_shift(call: SqlCall) -> str:
         date = TypedSql(f"CAST({text_literal(value.constant)} AS DATE)", types.DATE)
         return as_string(TypedSql(f"CAST({shift_date(date, None)} AS DATE)", types.DATE))
     if value.type.numeric:
-        string = f"my_number_digits({as_double(value)}, {WARN})"
+        string = f"my_number_digits({as_digits(value)}, {WARN})"
     else:
         # The result of ADDTIME may be a time, which counts as a time of today.
         string = temporal_string(

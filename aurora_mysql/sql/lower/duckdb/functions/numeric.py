@@ -12,7 +12,6 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_double,
     as_integer,
     as_number,
-    as_string,
     evaluate_once,
 )
 from aurora_mysql.sql.lower.duckdb.facts import WARN
@@ -104,7 +103,7 @@ def _lower_rounding(call: SqlCall) -> str:
         rounded = f"my_round_integer(CAST({n.sql} AS HUGEINT), {places_sql}, {half})"
         rounded = "NULL" if args[1].type.kind == "null" else rounded
     elif places is None:
-        rounded = f"my_round_decimal({as_string(n)}, {places_sql}, {n.type.scale}, {half})"
+        rounded = f"my_round_decimal(CAST({n.sql} AS VARCHAR), {places_sql}, {t.scale}, {half})"
     else:
         rounded = _round_decimal_sql(n, places, half=half)
     return f"CAST({rounded} AS {types.duckdb_type(t)})"

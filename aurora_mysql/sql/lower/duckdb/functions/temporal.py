@@ -10,7 +10,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_calendar_date,
     as_calendar_datetime,
     as_datetime,
-    as_double,
+    as_digits,
     as_integer,
     as_time,
     evaluate_once,
@@ -21,6 +21,7 @@ from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.functions.temporal_conversion import temporal_string_sql
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import get_field_rules
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE, get_locale
 
 #: TO_DAYS() of 1970-01-01 and of 9999-12-31.
@@ -44,18 +45,23 @@ _DAY_NUMBERS = {
 }
 
 
-def _date_field_sql(name: str, value: TypedSql) -> str:
+def _read_fields(call: SqlCall) -> str:
+    return as_datetime(call.args[0], get_field_rules(call.builder.settings, call.args[0].type))
+
+
+def _date_field_sql(call: SqlCall, name: str) -> str:
     """Return the year, month or day of any value, including a zero date."""
+    (value,) = call.args
     if value.type.zero:
         return zero_dates.part(value.sql, value.type.kind, name)
     if value.type.temporal or value.type.kind == "null":
         return f"{name}({value.sql if value.type.kind in ('date', 'datetime') else as_calendar_datetime(value)})"
-    return f"my_moment_part({as_datetime(value)}, '{name}')"
+    return f"my_moment_part({_read_fields(call)}, '{name}')"
 
 
-lowers_call("year", "month")(lambda call: f"CAST({_date_field_sql(call.name, call.args[0])} AS BIGINT)")
-lowers_call("dayofmonth")(lambda call: f"CAST({_date_field_sql('day', call.args[0])} AS BIGINT)")
-lowers_call("quarter")(lambda call: f"CAST(({_date_field_sql('month', call.args[0])} + 2) // 3 AS BIGINT)")
+lowers_call("year", "month")(lambda call: f"CAST({_date_field_sql(call, call.name)} AS BIGINT)")
+lowers_call("dayofmonth")(lambda call: f"CAST({_date_field_sql(call, 'day')} AS BIGINT)")
+lowers_call("quarter")(lambda call: f"CAST(({_date_field_sql(call, 'month')} + 2) // 3 AS BIGINT)")
 
 
 @lowers_call("hour", "minute", "second", "microsecond")
@@ -102,7 +108,7 @@ def _lower_dayname(call: SqlCall) -> str:
 
 @lowers_call("monthname")
 def _lower_monthname(call: SqlCall) -> str:
-    date = _first_of_month_sql(call.args[0]) if call.args[0].type.zero else as_calendar_datetime(call.args[0])
+    date = _day_in_month_sql(call)
     if (locale := call.builder.settings.lc_time_names) != DEFAULT_LOCALE:
         return _name_sql(get_locale(locale).months, f"month({date})")
     return f"monthname({date})"
@@ -110,15 +116,20 @@ def _lower_monthname(call: SqlCall) -> str:
 
 @lowers_call("last_day")
 def _lower_last_day(call: SqlCall) -> str:
-    return (
-        f"last_day({_first_of_month_sql(call.args[0]) if call.args[0].type.zero else as_calendar_date(call.args[0])})"
-    )
+    return f"last_day({_day_in_month_sql(call)})"
 
 
-def _first_of_month_sql(value: TypedSql) -> str:
-    """Return the first day of the month, also for day 0. It is NULL for month 0."""
-    year, month = _date_field_sql("year", value), _date_field_sql("month", value)
-    return f"CASE WHEN ({month}) > 0 AND ({year}) > 0 THEN make_date({year}, {month}, 1) END"
+def _day_in_month_sql(call: SqlCall) -> str:
+    """Return a day in the month of the argument, also for day 0. It is NULL for month 0."""
+    (value,) = call.args
+    if value.type.temporal and not value.type.zero:
+        return as_calendar_date(value)
+
+    def write(date: str) -> str:
+        year, month = (zero_dates.part(date, "datetime", name) for name in ("year", "month"))
+        return f"make_date(NULLIF({year}, 0), NULLIF({month}, 0), 1)"
+
+    return evaluate_once(_read_fields(call), write)
 
 
 @lowers_call("week", "yearweek")
@@ -146,11 +157,11 @@ def _lower_extract(call: SqlCall) -> str | TypedSql | None:
         value = TypedSql(as_datetime(value), types.datetime(value.type.scale))
     if not value.type.temporal and (is_time_unit or unit.startswith("DAY_")):
         if value.type.numeric:
-            return f"my_extract_number({as_double(value)}, '{unit}', {WARN})"
+            return f"my_extract_number({as_digits(value)}, '{unit}', {WARN})"
         return f"my_extract_text({temporal_string_sql(value, has_date=False)}, '{unit}', {WARN})"
     if unit in ("YEAR", "MONTH", "DAY"):
-        return f"CAST({_date_field_sql(unit.lower(), value)} AS BIGINT)"
-    fallback = f"my_extract({as_datetime(value)}, '{unit}')"
+        return f"CAST({_date_field_sql(call, unit.lower())} AS BIGINT)"
+    fallback = f"my_extract({_read_fields(call)}, '{unit}')"
     if value.type.kind not in ("date", "datetime") or unit == "WEEK":
         return fallback
     sql = _fields_sql(as_calendar_datetime(value) if is_time_unit or "_" in unit else value.sql, unit)

@@ -17,6 +17,7 @@ from aurora_mysql.sql.lower.duckdb.expression import (
     as_calendar_datetime,
     as_date,
     as_datetime,
+    as_digits,
     as_double,
     as_string,
     as_time,
@@ -28,6 +29,7 @@ from aurora_mysql.sql.lower.duckdb.facts import WARN
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.functions.intervals import null_on_overflow
 from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.casts import get_field_rules
 from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE
 
 #: 838:59:59.
@@ -63,7 +65,7 @@ def _lower_sec_to_time(call: SqlCall) -> str:
 def temporal_string_sql(value: TypedSql, *, has_date: bool) -> str:
     """Return a value that may be a time or a datetime as a string. With `has_date`, a number is read as a date."""
     if value.type.numeric:
-        return f"my_number_{'digits' if has_date else 'made'}({as_double(value)}, {WARN})"
+        return f"my_number_{'digits' if has_date else 'made'}({as_digits(value)}, {WARN})"
     return as_string(
         TypedSql(as_calendar_datetime(value), types.datetime(6))
         if value.is_date_string and not value.may_be_time
@@ -113,7 +115,7 @@ def _lower_addtime(call: SqlCall) -> str:
 
 
 def lower_date_format(settings: SessionSettings, value: TypedSql, pattern: TypedSql) -> str:
-    arguments = f"{as_datetime(value)}, {as_string(pattern)}"
+    arguments = f"{as_datetime(value, get_field_rules(settings, value.type))}, {as_string(pattern)}"
     if settings.lc_time_names != DEFAULT_LOCALE:
         return f"my_locale_date_format({arguments}, '{settings.lc_time_names}')"
     fallback = f"my_date_format({arguments})"
@@ -131,7 +133,7 @@ lowers_call("date_format")(lambda call: lower_date_format(call.builder.settings,
 @lowers_call("str_to_date")
 def _lower_str_to_date(call: SqlCall) -> str:
     text, pattern = call.coerce()
-    sql = f"my_str_to_date({text}, {pattern}, {call.builder.settings.date_rules.bits}, {WARN})"
+    sql = f"my_str_to_date({text}, {pattern}, {call.node.keywords[0]}, {WARN})"
     if isinstance(call.args[1].constant, str):
         sql = duckdb_forms.str_to_date(text, call.args[1].constant, sql)
     if call.node.type.kind == "time":

@@ -1,0 +1,73 @@
+"""Replaces the operands that MySQL reads as another type than their own, for both executors."""
+
+from __future__ import annotations
+
+import datetime as dt
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.values.zero_date import ZERO_DATE
+from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.functions.calls import bind_call
+from aurora_mysql.sql.bind.protocols import Binder
+from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
+from aurora_mysql.sql.bound_tree.calls import FunctionCall
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.registry import FUNCTIONS
+from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precision, list_strings
+from aurora_mysql.sql.type_rules import types
+from aurora_mysql.sql.type_rules.numbers import derive_number_type
+from aurora_mysql.sql.type_rules.types import SqlType
+
+_DATES = ("date", "datetime")
+ANY_DATETIME = SqlType("datetime", scale=6, zero=2)
+
+
+def cast_implicitly(binder: Binder, e: BoundExpr, t: SqlType) -> BoundExpr:
+    """Convert to a date, a time or the value's own type as a number. Unlike CAST, this keeps zero dates."""
+    return binder.add_row_form(BoundExpr("implicit_cast", t, (e,)), _make_cast)
+
+
+def _make_cast(_: BindContext, e: BoundExpr) -> Expr:
+    (value,), t = e.values, e.type
+    if t.kind not in _DATES:
+        return conversions.to_time(value) if t.kind == "time" else conversions.to_number(value)
+    moment = conversions.to_datetime(value)
+    return conversions.cast(t, moment, "date", fallback=zero_dates.TO_DATE) if t.kind == "date" else moment
+
+
+def prepare_number(binder: Binder, e: BoundExpr) -> BoundExpr:
+    """Return an operand of arithmetic or of a numeric cast. GREATEST and LEAST give a date or time, not its text."""
+    if not isinstance(e, FunctionCall) or e.operation not in ("greatest", "least") or e.type.kind != "string":
+        return e
+    if e.is_date_string:
+        if all(arg.type.kind != "datetime" for arg in e.args):
+            return cast_implicitly(binder, e, SqlType("date", zero=2))
+        for text in list_strings(e.args):
+            binder.context.pin(text)
+        return cast_implicitly(binder, e, SqlType("datetime", scale=derive_precision(*e.args), zero=2))
+    if not all(arg.type.numeric or arg.type.kind == "time" for arg in e.args):
+        return e
+    numbers = [arg if arg.type.numeric else cast_implicitly(binder, arg, derive_number_type(arg)) for arg in e.args]
+    return bind_call(binder, FUNCTIONS[e.operation], numbers)
+
+
+def prepare_compared(binder: Binder, e: BoundExpr, other: BoundExpr, *, is_placeholder: bool) -> BoundExpr:
+    """Return one side of a comparison. A YEAR beside a date is its first day, and `?` beside a TIME is a time."""
+    if e.type.is_year and (other.type.kind in _DATES or (other.is_date_string and not other.may_be_time)):
+        return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=1), (e,)), _make_year_start)
+    if is_placeholder and e.type.numeric and other.type.kind == "time":
+        return cast_implicitly(binder, e, types.time(6))
+    return e
+
+
+def _make_year_start(_: BindContext, e: BoundExpr) -> Expr:
+    return conversions.compute(e.type, lambda year: dt.date(year, 1, 1) if year else ZERO_DATE, *e.values)
+
+
+def prepare_range(binder: Binder, args: Sequence[BoundExpr]) -> list[BoundExpr]:
+    """Return the operands of BETWEEN. If one limit is a date, a string is compared with both as a date."""
+    e, *limits = args
+    if e.type.kind != "string" or not any(one.type.kind in _DATES for one in limits):
+        return list(args)
+    return [e, *(cast_implicitly(binder, one, ANY_DATETIME) if one.type.kind == "string" else one for one in limits)]
