@@ -219,7 +219,7 @@ def datetime_from_number(value: int | Decimal | float, rules: DateRules = REAL_D
         fraction = format(value, "f").partition(".")[2]
     if integer_part < 0 or 0 < integer_part < 101:  # 000101 is the smallest date
         raise TemporalError()
-    if integer_part >= 10**14 and not rules.is_logged:
+    if not 0 <= value < 10**14 and not rules.is_logged:
         raise TemporalError()
     digits = str(integer_part) if integer_part else "0" * (8 if rules.is_logged else 14)
     for width in (6, 8, 12, 14):

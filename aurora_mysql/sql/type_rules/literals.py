@@ -163,5 +163,6 @@ def read_number(text: str) -> tuple[SqlType, int | float | str]:
     if "e" in text.lower() or int_digits > MAX_COMPUTED_DIGITS:
         return types.DOUBLE, float(text)
     if text.isdigit() or int_digits + len(fraction) > types.MAX_DIGITS:
+        scale = min(scale, MAX_COMPUTED_DIGITS - int_digits)
         return wide(int_digits + scale, scale), text
     return types.decimal(int_digits + len(fraction), len(fraction)), text

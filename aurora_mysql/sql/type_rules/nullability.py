@@ -19,7 +19,7 @@ _STRICT = frozenset((
     "bitwisenot", "bitwiseleftshift", "bitwiserightshift", "abs", "ceiling", "floor", "round", "truncate", "sign",
     "degrees", "radians", "bit_count", "length", "bit_length", "char_length", "ascii", "ord", "crc32", "locate",
     "instr", "strcmp", "find_in_set", "period_add", "period_diff", "greatest", "least", "any_value", "case",
-    "last_insert_id",
+    "last_insert_id", "implicit_cast", "year_start",
 ))  # fmt: skip
 #: String operations that MySQL reports as nullable in strict mode, and otherwise only if an operand is.
 _STRICT_STRINGS = frozenset((

@@ -23,6 +23,7 @@ from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import compare, to_compared_text
 from aurora_mysql.sql.bind.row_forms.conversions import call_udf, to_double, to_int, to_text, udf
+from aurora_mysql.sql.bind.row_forms.dates import find_stored_instant
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -169,7 +170,8 @@ def _bind_weight_string(binder: Binder, node: exp.WeightString, scope: Scope) ->
 def _build_weight_string(context: BindContext, e: FunctionCall) -> Expr:
     (value,), (length,) = e.values, e.keywords
     if value.type.integral or value.type.temporal:
-        return call_udf(e.type, "my_number_weight", value, int(value.type.is_unsigned_integer))
+        stored = find_stored_instant(value) if value.type.is_timestamp else None
+        return call_udf(e.type, "my_number_weight", stored or value, int(value.type.is_unsigned_integer))
     if value.type.kind == "binary" or not value.type.textual:
         return value if value.type.textual else constant(None)
     require(length <= _MAX_PADDED_WEIGHTS)

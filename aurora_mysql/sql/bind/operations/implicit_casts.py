@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import datetime as dt
 from collections.abc import Sequence
 
-from aurora_mysql.catalog.values.zero_date import ZERO_DATE
+from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import bind_call
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.operators import BoundSubquery
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precision, list_strings
@@ -24,14 +24,14 @@ ANY_DATETIME = SqlType("datetime", scale=6, zero=2)
 
 
 def cast_implicitly(binder: Binder, e: BoundExpr, t: SqlType) -> BoundExpr:
-    """Convert to a date, a time or the value's own type as a number. Unlike CAST, this keeps zero dates."""
+    """Convert to a date, a DOUBLE or the value's own type as a number. Unlike CAST, this keeps zero dates."""
     return binder.add_row_form(BoundExpr("implicit_cast", t, (e,)), _make_cast)
 
 
 def _make_cast(_: BindContext, e: BoundExpr) -> Expr:
     (value,), t = e.values, e.type
     if t.kind not in _DATES:
-        return conversions.to_time(value) if t.kind == "time" else conversions.to_number(value)
+        return conversions.to_double(value) if t.kind == "double" else conversions.to_number(value)
     moment = conversions.to_datetime(value)
     return conversions.cast(t, moment, "date", fallback=zero_dates.TO_DATE) if t.kind == "date" else moment
 
@@ -52,17 +52,29 @@ def prepare_number(binder: Binder, e: BoundExpr) -> BoundExpr:
     return bind_call(binder, FUNCTIONS[e.operation], numbers)
 
 
-def prepare_compared(binder: Binder, e: BoundExpr, other: BoundExpr, *, is_placeholder: bool) -> BoundExpr:
-    """Return one side of a comparison. A YEAR beside a date is its first day, and `?` beside a TIME is a time."""
-    if e.type.is_year and (other.type.kind in _DATES or (other.is_date_string and not other.may_be_time)):
-        return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=1), (e,)), _make_year_start)
-    if is_placeholder and e.type.numeric and other.type.kind == "time":
-        return cast_implicitly(binder, e, types.time(6))
-    return e
+def prepare_operand(binder: Binder, e: BoundExpr) -> BoundExpr:
+    """Return an operand of arithmetic, where DAYNAME is the number of the weekday."""
+    is_day = isinstance(e, FunctionCall) and e.operation == "dayname"
+    number = bind_call(binder, FUNCTIONS["weekday"], e.args) if is_day else prepare_number(binder, e)
+    # MySQL always computes with a DOUBLE, which can't hold a datetime's fraction.
+    if number is e or number.type.scale or number.type.kind == "double":
+        return number
+    return cast_implicitly(binder, number, types.INTEGRAL_DOUBLE)
+
+
+def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr, BoundExpr]:
+    """Return the sides of a comparison. A YEAR is compared with a constant date's year, or else as YYYY-00-00."""
+    if c.type.is_year and not a.type.is_year:
+        return prepare_pair(binder, c, a)[::-1]
+    if not a.type.is_year or not (c.type.kind in _DATES or (c.is_date_string and not c.may_be_time)):
+        return a, c
+    if all(one.origin is None and not isinstance(one, BoundSubquery) for one in c.walk()):
+        return a, bind_call(binder, FUNCTIONS["year"], [c])
+    return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=2), (a,)), _make_year_start), c
 
 
 def _make_year_start(_: BindContext, e: BoundExpr) -> Expr:
-    return conversions.compute(e.type, lambda year: dt.date(year, 1, 1) if year else ZERO_DATE, *e.values)
+    return conversions.compute(e.type, lambda year: ZeroDate(year, 0, 0), *e.values)
 
 
 def prepare_range(binder: Binder, args: Sequence[BoundExpr]) -> list[BoundExpr]:

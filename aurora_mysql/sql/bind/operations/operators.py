@@ -10,7 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.operations.implicit_casts import prepare_number
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_operand
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -89,7 +89,7 @@ def _bind_numbers(
     make_row_form: Callable[[BindContext, BoundExpr], Expr] | None,
 ) -> BoundExpr:
     """Bind an operator of two numbers. Its result is wide if the session asks for that and 38 digits may not do."""
-    context, (a, c) = binder.context, (prepare_number(binder, arg) for arg in args)
+    context, (a, c) = binder.context, (prepare_operand(binder, arg) for arg in args)
     x, y = _derive_operand_type(context, a, c), _derive_operand_type(context, c, a)
     if should_widen(context.settings, t := derive_type(x, y)):
         t = derive_type(x := widen_type(x), y)
@@ -225,7 +225,7 @@ def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
 
 @binds(exp.Neg)
 def _bind_negation(binder: Binder, node: exp.Neg, scope: Scope) -> BoundExpr:
-    e = prepare_number(binder, binder.bind(node.this, scope))
+    e = prepare_operand(binder, binder.bind(node.this, scope))
     is_large = e.is_literal and e.type.kind == "uint"
     if is_large and e.value == 2**63 and isinstance(node.this, exp.Literal):
         return BoundExpr("neg", types.INT, (e,), row_form=constant(-(2**63)))

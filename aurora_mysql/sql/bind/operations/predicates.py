@@ -10,7 +10,7 @@ from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations import long_lists
-from aurora_mysql.sql.bind.operations.implicit_casts import prepare_compared, prepare_range
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range
 from aurora_mysql.sql.bind.operations.operators import make_logic
 from aurora_mysql.sql.bind.operations.subqueries import compare_with_query, selects_several
 from aurora_mysql.sql.bind.output import COMPARED
@@ -69,16 +69,6 @@ def _pair_items(
     return pairs
 
 
-def _bind_pair(
-    binder: Binder, left: exp.Expression, right: exp.Expression, scope: Scope
-) -> tuple[BoundExpr, BoundExpr]:
-    a, c, placeholders = binder.bind(left, scope), binder.bind(right, scope), binder.context.plan_ctx.placeholders
-    return (
-        prepare_compared(binder, a, c, is_placeholder=left.meta.get("param") in placeholders),
-        prepare_compared(binder, c, a, is_placeholder=right.meta.get("param") in placeholders),
-    )
-
-
 @binds(*COMPARISONS)
 def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
     operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
@@ -95,7 +85,7 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
         if isinstance(query, exp.Select):
             query.meta[COMPARED] = True
     nodes = [sides] if left is None and right is None else _pair_items(left, right)
-    pairs = [_bind_pair(binder, a, c, scope) for a, c in nodes]
+    pairs = [prepare_pair(binder, binder.bind(a, scope), binder.bind(c, scope)) for a, c in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
     e = BoundComparison(node.key, types.BOOL, [side for pair in pairs for side in pair], operator=operator)

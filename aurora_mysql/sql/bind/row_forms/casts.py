@@ -45,9 +45,7 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
     t, length = e.type, e.length
     match e.target:
         case "int" | "uint" | "year":
-            return _cast_to_integer(
-                e, unwrap_json(value, is_whole=True) if e.target == "year" else prepare_integer(value)
-            )
+            return _cast_to_integer(e, value if e.target == "year" else prepare_integer(value))
         case "decimal":
             return cast_to_decimal(t, unwrap_json(value), warns=True)
         case "double" | "float":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, Charset, get_charset
-from aurora_mysql.catalog.values.zero_date import DateRules
+from aurora_mysql.catalog.values.zero_date import IRREGULAR_BASE_DAY, DateRules
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr
 from aurora_mysql.sql.bound_tree.operators import ColumnConversion
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -126,8 +126,8 @@ def _cast_wide(e: TypedSql, t: SqlType) -> str:
 
 
 def _cast_year(e: TypedSql) -> str:
-    e = numeric_operand(e, whole=not e.type.temporal)
-    if e.type.textual:
+    e = e if e.type.temporal or e.type.kind == "json" else numeric_operand(e)
+    if e.type.kind in ("string", "binary"):
         return f"my_text_year({as_string(e)}, {WARN})"
     if e.type.temporal:
         return f"my_year(my_moment_part({as_datetime(e)}, 'year'), {WARN})"
@@ -204,7 +204,8 @@ def _lower_collate(lowering: Lowering, node: BoundExpr) -> TypedSql:
 @lowers("year_start")
 def _lower_year_start(lowering: Lowering, node: BoundExpr) -> str:
     year = lowering.lower(node.args[0]).sql
-    return f"CASE WHEN {year} = 0 THEN {zero_literal('date')} ELSE make_date({year}, 1, 1) END"
+    encoded = f"DATE '1970-01-01' + CAST({IRREGULAR_BASE_DAY} + CAST({year} AS INTEGER) * 13 * 32 AS INTEGER)"
+    return f"CASE WHEN {year} = 0 THEN {zero_literal('date')} ELSE {encoded} END"
 
 
 @lowers("of_column", "implicit_cast", shares_operands=False)

@@ -25,6 +25,8 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
             key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
         is_collated = e.type.kind == "string" and is_ci(e.type.collation)
         value = with_sql(item, key, collated=e.collated or is_collated)
+        if e.utc_sql and not grouping.rollup:
+            value.utc_sql = f"min({e.utc_sql})"
         group.keys.append(key)
         if e.one_case is not None and not grouping.rollup:
             lowering.builder.assume(e.one_case)

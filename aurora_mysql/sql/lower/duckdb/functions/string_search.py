@@ -107,7 +107,7 @@ _MAX_WEIGHT_BYTES = 3
 def _lower_weight_string(call: SqlCall) -> str:
     (value,), (length,) = call.args, call.node.keywords
     if value.type.integral or value.type.temporal:
-        return f"my_number_weight({value.sql}, {value.type.is_unsigned_integer})"
+        return f"my_number_weight({value.utc_sql or value.sql}, {value.type.is_unsigned_integer})"
     if value.type.kind == "binary" or not value.type.textual:
         return value.sql if value.type.textual else "CAST(NULL AS BLOB)"
     collation = value.type.collation or call.builder.settings.collation_connection
