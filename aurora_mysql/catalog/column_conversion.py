@@ -11,6 +11,7 @@ import json
 import re
 import zoneinfo
 from collections.abc import Callable
+from dataclasses import replace
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any
@@ -124,7 +125,7 @@ def make_column_converter(
     """
     tz = parse_time_zone(zone)
     # Existing zero dates are kept regardless of sql_mode.
-    allowed = ANY_DATE if old.name in _DATE_TYPES else dates
+    allowed = replace(ANY_DATE, truncates_fractions=dates.truncates_fractions) if old.name in _DATE_TYPES else dates
     make_converter: Callable[..., Converter] = logged_converter if is_logged else converter
     convert = make_converter(
         new, strict=strict, zone=tz, dates=allowed, drop_offset=is_logged, round_date=not is_logged

@@ -44,7 +44,13 @@ from aurora_mysql.catalog.values.temporal_converters import (
     timestamp_converter,
     truncating_converter,
 )
-from aurora_mysql.catalog.values.temporal_parser import TemporalError, expand_two_digit_year, round_datetime, round_time
+from aurora_mysql.catalog.values.temporal_parser import (
+    TemporalError,
+    expand_two_digit_year,
+    round_datetime,
+    round_time,
+    truncate_fraction,
+)
 from aurora_mysql.catalog.values.text_format import format_double, render_key, to_text
 from aurora_mysql.catalog.values.zero_date import REAL_DATE, DateRules, ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
@@ -94,7 +100,7 @@ def converter(
     """
     name = column.type.name
     if name in INTEGER_BITS:
-        return _integer_converter(column, strict)
+        return _integer_converter(column, strict, dates)
     if dates.truncates_fractions and name in ("date", "datetime", "timestamp", "time"):
         exact = replace(column, type=replace(column.type, scale=6))
         rounding = replace(dates, truncates_fractions=False)
@@ -167,7 +173,7 @@ def _round_number(number: Decimal | float) -> int:
     return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
 
 
-def _integer_converter(column: Column, strict: bool) -> Converter:
+def _integer_converter(column: Column, strict: bool, dates: DateRules) -> Converter:
     low, high = INTEGER_RANGES[column.type.name, column.type.unsigned]
     reporter = ConversionReporter(column, strict)
 
@@ -176,6 +182,8 @@ def _integer_converter(column: Column, strict: bool) -> Converter:
             # MySQL checks the sign of a decimal before rounding, but that of a double or a string afterwards.
             reporter.out_of_range(row, warn)
             return 0
+        if dates.truncates_fractions and isinstance(value, dt.datetime | dt.timedelta):
+            value = truncate_fraction(value, 0)
         number = _round_number(clamp_number(_to_number(_round_seconds(value), "integer", reporter, row, warn)))
         if low <= number <= high:
             return number

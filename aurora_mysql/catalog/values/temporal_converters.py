@@ -7,7 +7,6 @@ disallowed date is error 1292 in strict mode, and otherwise becomes '0000-00-00'
 from __future__ import annotations
 
 import datetime as dt
-import re
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
@@ -17,10 +16,12 @@ from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.conversion_errors import ConversionReporter, Converter, Warn
 from aurora_mysql.catalog.values.date_delimiters import warn_about_delimiters
 from aurora_mysql.catalog.values.temporal_parser import (
+    BEYOND_MICROSECONDS,
     MAX_TIME,
     DatetimeValue,
     TemporalError,
     as_datetime,
+    attach_zone,
     datetime_from_number,
     datetime_from_text,
     is_dated_time,
@@ -39,7 +40,6 @@ _MIN_TIMESTAMP = dt.datetime(1970, 1, 1, 0, 0, 1)
 #: The smallest numbers that are beyond TIME's range as hhmmss, and that may be a datetime as YYMMDDhhmmss.
 _TIME_NUMBER_LIMIT, _MIN_DATETIME_NUMBER = 8_385_960, 10**10
 _MAX_TIMESTAMP = dt.datetime(2038, 1, 19, 3, 14, 7, 999999)
-_BEYOND_MICROSECONDS = re.compile(r"(?<=\.\d{6})\d+", re.ASCII)
 
 
 def _to_datetime(
@@ -125,11 +125,13 @@ def _make_datetime_converter(
     scale = column.type.scale or 0
     reporter = ConversionReporter(column, strict)
 
-    def to_utc(parsed: dt.datetime) -> dt.datetime:
+    def to_utc(parsed: dt.datetime, row: int, warn: Warn) -> dt.datetime:
         if parsed.tzinfo is None:
             if zone is None:
                 return parsed
-            parsed = parsed.replace(tzinfo=zone)
+            parsed = parsed.replace(tzinfo=zone) if dates.is_logged else attach_zone(parsed, zone)
+            if parsed.tzinfo is not zone:  # the clocks skipped this time
+                warn("Warning", 1299, f"Invalid TIMESTAMP value in column '{column.name}' at row {row}")
         return parsed.astimezone(dt.UTC).replace(tzinfo=None)
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
@@ -144,7 +146,7 @@ def _make_datetime_converter(
                 unit = 10 ** (6 - scale)
                 return parsed if not parsed.clock else replace(parsed, clock=parsed.clock // unit * unit)
             if is_timestamp:
-                parsed = to_utc(parsed)
+                parsed = to_utc(parsed, row, warn)
             elif parsed.tzinfo is not None:
                 parsed = (parsed.astimezone(zone or dt.UTC)).replace(tzinfo=None)
             if scale < 6 and parsed.microsecond:
@@ -215,9 +217,9 @@ def truncating_converter(convert_exactly: Converter, scale: int) -> Converter:
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
         if isinstance(value, str):
-            value = _BEYOND_MICROSECONDS.sub("", value, 1)
-        elif isinstance(value, Decimal):
-            value = Decimal(_BEYOND_MICROSECONDS.sub("", f"{value:f}", 1))
+            value = BEYOND_MICROSECONDS.sub("", value, 1)
+        elif isinstance(value, Decimal | float):
+            value = Decimal(BEYOND_MICROSECONDS.sub("", f"{Decimal(str(value)):f}", 1))
         exact = convert_exactly(value, row, warn)
         if isinstance(exact, ZeroDate) and exact.clock:
             return replace(exact, clock=exact.clock - exact.clock % 10 ** (6 - scale))

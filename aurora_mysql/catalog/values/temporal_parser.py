@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import datetime as dt
 import re
 import string
@@ -39,6 +40,7 @@ _DATED_TIME = re.compile(
     r"|\d[\dT]{11,}(?:\.|\Z))",
     re.ASCII,
 )
+BEYOND_MICROSECONDS = re.compile(r"(?<=\.\d{6})\d+", re.ASCII)
 #: Matches the leading zeros that make a field longer than `_NUMBER` allows.
 _PADDING = re.compile(r"(?<![\d.])0+(?=\d{9}[-/:])", re.ASCII)
 #: Maximum value of a field in a TIME string.
@@ -130,6 +132,8 @@ def datetime_from_text(text: str, rules: DateRules = REAL_DATE) -> tuple[Datetim
     if fast is not None:
         y, mo, d, h, mi, s, f = fast.groups()
         return _build(rules, int(y), int(mo), int(d), int(h or 0), int(mi or 0), int(s or 0), _micros(f)), True
+    if rules.truncates_fractions:
+        text = BEYOND_MICROSECONDS.sub("", text, 1)
     match = _SEPARATED.match(text)
     if match is None and not rules.is_logged and text.startswith("0"):
         match = _SEPARATED.match(_PADDING.sub("", text))
@@ -181,6 +185,27 @@ def local_datetime(value: DatetimeValue, zone: dt.tzinfo | None) -> tuple[Dateti
         return (dt.datetime.min if value.year == dt.MINYEAR else dt.datetime.max.replace(microsecond=0)), False
 
 
+def attach_zone(local: dt.datetime, tz: dt.tzinfo) -> dt.datetime:
+    """Return the instant of a local time. As in MySQL, a time that the clocks skipped means the end of the gap.
+
+    Only that end is returned in UTC instead of `tz`.
+    """
+    instant = local.replace(tzinfo=tz)
+    if isinstance(tz, dt.timezone):
+        return instant
+    # In a gap, fold 0 has the offset before the change and fold 1 the offset after it.
+    after = instant.replace(fold=1)
+    gap_s = round(instant.timestamp() - after.timestamp())
+    if gap_s <= 0:
+        return instant
+    earliest = after.astimezone(dt.UTC)
+
+    def has_changed(seconds: int) -> bool:
+        return (earliest + dt.timedelta(seconds=seconds)).astimezone(tz).utcoffset() == after.utcoffset()
+
+    return earliest + dt.timedelta(seconds=bisect.bisect_left(range(gap_s), True, key=has_changed))
+
+
 def _split_fields(digits: str, time: str | None) -> tuple[list[int], str]:
     """Split a date without separators into fields and leftover digits. Its length decides if the year has 4 digits."""
     length = len(digits) if time is None else len(digits) + 1 + len(time)
@@ -199,6 +224,15 @@ def has_time_part(text: str) -> bool:
         return match["hour"] is not None
     match = _COMPACT.match(text)
     return match is not None and len(_split_fields(match["digits"], match["time"])[0]) > 3
+
+
+def count_fraction_digits(text: str) -> int:
+    """Return the number of digits after the seconds of a datetime string."""
+    if (match := _SEPARATED.match(text)) is not None:
+        return len(match["fraction"] or "")
+    if (match := _COMPACT.match(text)) is None:
+        return 0
+    return len(match["fraction"] or "") if len(_split_fields(match["digits"], match["time"])[0]) == 6 else 0
 
 
 def is_dated_time(text: str) -> bool:

@@ -54,9 +54,9 @@ def format_fitted(value: float, chars: int) -> str:
 
 
 def format_fixed(value: float, decimals: int) -> str:
-    """Format a DOUBLE with fixed decimals. From 1e15 up, digits beyond the significant ones are zeros."""
-    if math.isfinite(value) and abs(value) >= 1e15:
-        return f"{Decimal(repr(value)):.{decimals}f}"
+    """Format a DOUBLE with fixed decimals. The digits beyond the significant ones are zeros."""
+    if math.isfinite(value) and int((shortest := Decimal(repr(value))).as_tuple().exponent) >= -decimals:
+        return f"{shortest:.{decimals}f}"
     return f"{value:.{decimals}f}"
 
 

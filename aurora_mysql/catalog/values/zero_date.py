@@ -137,11 +137,11 @@ class DateRules:
 
     @property
     def bits(self) -> int:
-        return self.zero | self.partial << 1 | self.invalid << 2
+        return self.zero | self.partial << 1 | self.invalid << 2 | self.truncates_fractions << 3
 
     @classmethod
     def from_bits(cls, bits: int) -> DateRules:
-        return cls(bool(bits & 1), bool(bits & 2), bool(bits & 4))
+        return cls(bool(bits & 1), bool(bits & 2), bool(bits & 4), truncates_fractions=bool(bits & 8))
 
 
 #: For values that are not stored, or were already accepted.

@@ -46,7 +46,7 @@ _Node = TypeVar("_Node", bound=BoundExpr)
 _MAX_ROW_FORMS = 5000
 _SYMBOLS = {
     "add": "+", "sub": "-", "neg": "-", "mul": "*", "div": "/", "mod": "%", "intdiv": "DIV",
-    "lt": "<", "lte": "<=", "gt": ">", "gte": ">=",
+    "lt": "<", "lte": "<=", "gt": ">", "gte": ">=", "bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^",
 }  # fmt: skip
 #: MySQL refuses a geometry as an operand of these.
 _NUMERIC_OPERATIONS = _SYMBOLS.keys() | word_set("""

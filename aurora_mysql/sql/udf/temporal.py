@@ -5,7 +5,6 @@ DuckDB passes and takes a zero date as a string, since Python's datetime can't h
 
 from __future__ import annotations
 
-import bisect
 import calendar
 import datetime as dt
 import re
@@ -16,7 +15,7 @@ from decimal import Decimal
 from functools import cache, lru_cache
 from typing import TypeVar
 
-from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, has_time_part, truncate_fraction
+from aurora_mysql.catalog.values.temporal_parser import MAX_TIME, attach_zone, has_time_part, truncate_fraction
 from aurora_mysql.catalog.values.zero_date import DateRules, ZeroDate, decode_zero_date, encode_zero_date
 from aurora_mysql.sql.udf.diagnostics import conversion_warning, zone_of
 from aurora_mysql.sql.udf.numeric import double_text, leading_integer, leading_number_text, parse_clamped_integer
@@ -293,24 +292,6 @@ def _list_zone_names() -> dict[str, str]:
     return {name.lower(): name for name in zoneinfo.available_timezones()}
 
 
-def _attach_zone(local: dt.datetime, tz: dt.tzinfo) -> dt.datetime:
-    """Return the instant of a local time. As in MySQL, a time that the clocks skipped means the end of the gap."""
-    instant = local.replace(tzinfo=tz)
-    if isinstance(tz, dt.timezone):
-        return instant
-    # In a gap, fold 0 has the offset before the change and fold 1 the offset after it.
-    after = instant.replace(fold=1)
-    gap_s = round(instant.timestamp() - after.timestamp())
-    if gap_s <= 0:
-        return instant
-    earliest = after.astimezone(dt.UTC)
-
-    def has_changed(seconds: int) -> bool:
-        return (earliest + dt.timedelta(seconds=seconds)).astimezone(tz).utcoffset() == after.utcoffset()
-
-    return earliest + dt.timedelta(seconds=bisect.bisect_left(range(gap_s), True, key=has_changed))
-
-
 @udf("my_convert_tz", ["TIMESTAMP", "VARCHAR", "VARCHAR"], "TIMESTAMP")
 def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.datetime | None:
     if not isinstance(timestamp, dt.datetime):
@@ -319,7 +300,7 @@ def convert_zone(timestamp: _Moment, source: str, target: str) -> _Moment | dt.d
     if from_zone is None or to_zone is None:
         return None
     try:
-        return _attach_zone(timestamp, from_zone).astimezone(to_zone).replace(tzinfo=None)
+        return attach_zone(timestamp, from_zone).astimezone(to_zone).replace(tzinfo=None)
     except OverflowError:
         return timestamp
 

@@ -117,7 +117,7 @@ _WEEK_SPECIFIERS = {"U": ("Y", 0), "u": ("Y", 1), "V": ("X", 2), "v": ("x", 3)}
 
 
 #: An option of STR_TO_DATE beside `DateRules.bits`: the result is a datetime even if the pattern has only a time.
-NEVER_TIME = 8
+NEVER_TIME = 16
 
 
 def classify_pattern(pattern: str) -> str:

@@ -10,7 +10,8 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import bind_call, binds_call, binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -43,6 +44,7 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr
+from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.clock import READS_UTC, UNIX_TIME_END
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import (
@@ -208,6 +210,18 @@ def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
     return tree.PythonCall(e.type, (seconds,), function=udf("my_clamp_time", warns=True))
 
 
+@binds_call("sec_to_time", "maketime", "microsecond", "time")
+def _truncate_arguments(binder: Binder, e: FunctionCall) -> None:
+    """Drop the digits beyond microseconds if sql_mode has TIME_TRUNCATE_FRACTIONAL."""
+    if binder.context.settings.date_rules.truncates_fractions:
+        e.args = [
+            bind_call(binder, FUNCTIONS["truncate"], [arg, bind_constant(types.INT, 6)])
+            if arg.type.numeric and arg.type.decimals > 6
+            else arg
+            for arg in e.args
+        ]
+
+
 @row_rule("sec_to_time")
 def _build_sec_to_time(_: BindContext, e: FunctionCall) -> Expr:
     return _to_clamped_time(e, to_double(e.values[0]))
@@ -279,6 +293,7 @@ def _add_time(t: SqlType, value: Expr, addend: Expr, sign: int) -> Expr:
 @binds_call("date_format", "from_unixtime")
 def _pin_pattern(binder: Binder, e: FunctionCall) -> None:
     """Pin a pattern with which DuckDB can format the value by itself."""
+    _truncate_arguments(binder, e)
     has_date = len(e.args) > 1 and (e.operation == "from_unixtime" or e.args[0].type.kind in ("date", "datetime"))
     if has_date and binder.context.settings.lc_time_names == DEFAULT_LOCALE and find_strftime_pattern(e.args[1].value):
         binder.context.pin(e.args[1])

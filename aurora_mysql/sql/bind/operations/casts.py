@@ -46,7 +46,7 @@ _TARGETS = {
 def _bind_cast(binder: Binder, node: exp.Cast, scope: Scope) -> BoundExpr:
     if node.meta.get(TYPED_LITERAL):
         binder.context.pin_literals(node.this)
-        return bind_typed_literal(_get_type_name(node.to), str(node.this.this), binder.context.settings)
+        return bind_typed_literal(binder.context, _get_type_name(node.to), str(node.this.this))
     binder.context.pin_literals(node.to)
     return bind_cast_to(binder, binder.bind(node.this, scope), node.to)
 

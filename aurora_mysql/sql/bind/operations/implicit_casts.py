@@ -10,7 +10,7 @@ from aurora_mysql.sql.bind.functions.calls import bind_call
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.functions.registry import FUNCTIONS
@@ -18,6 +18,7 @@ from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precisi
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.type_rules.types import SqlType
+from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 
 _DATES = ("date", "datetime")
 ANY_DATETIME = SqlType("datetime", scale=6, zero=2)
@@ -64,6 +65,7 @@ def prepare_operand(binder: Binder, e: BoundExpr) -> BoundExpr:
 
 def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr, BoundExpr]:
     """Return the sides of a comparison. A YEAR is compared with a constant date's year, or else as YYYY-00-00."""
+    a, c = _read_as_date(binder, a, c), _read_as_date(binder, c, a)
     if c.type.is_year and not a.type.is_year:
         return prepare_pair(binder, c, a)[::-1]
     if not a.type.is_year or not (c.type.kind in _DATES or (c.is_date_string and not c.may_be_time)):
@@ -71,6 +73,17 @@ def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr,
     if all(one.origin is None and not isinstance(one, BoundSubquery) for one in c.walk()):
         return a, bind_call(binder, FUNCTIONS["year"], [c])
     return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=2), (a,)), _make_year_start), c
+
+
+def _read_as_date(binder: Binder, e: BoundExpr, column: BoundExpr) -> BoundExpr:
+    """Convert a literal with a point or an exponent that is compared with a column of dates, if it is a valid one."""
+    is_fraction = isinstance(e, BoundLiteral) and e.type.kind in ("decimal", "double") and e.written is not None
+    if not is_fraction or column.origin is None or column.type.kind not in _DATES:
+        return e
+    assert isinstance(e, BoundLiteral)
+    if e.parameter is not None:
+        binder.context.plan_ctx.pinned_params.add(e.parameter)
+    return e if number_to_datetime(float(e.written), 0) is None else cast_implicitly(binder, e, types.datetime(6))
 
 
 def _make_year_start(_: BindContext, e: BoundExpr) -> Expr:

@@ -10,7 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, get_charset
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
-from aurora_mysql.catalog.values.temporal_parser import time_of_day
+from aurora_mysql.catalog.values.temporal_parser import count_fraction_digits, has_time_part, time_of_day
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
@@ -20,7 +20,6 @@ from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
-from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
 from aurora_mysql.sql.parse.fingerprint import measure_literal
 from aurora_mysql.sql.parse.samples import REPETITION
@@ -115,23 +114,25 @@ def try_literal_bytes(node: exp.Expression) -> bytes | None:
     return None
 
 
-def bind_typed_literal(kind: str, text: str, settings: SessionSettings) -> BoundExpr:
+def bind_typed_literal(context: BindContext, kind: str, text: str) -> BoundExpr:
     """Bind DATE'...', TIME'...' or TIMESTAMP'...', in the session's time zone. Raises 1525 if invalid."""
     if len(text) > _MAX_TYPED_LITERAL_CHARS:
         raise mysql_error(1525, kind, text[:128])
-    digits = fraction_digits(text)
+    settings = context.settings
     if kind == "TIME":
         value, is_complete = read_time(text, settings.tzinfo)
         if value is None or not is_complete:
             raise mysql_error(1525, "TIME", text)
-        return _bind_written(types.time(digits), value)
+        return _bind_written(types.time(fraction_digits(text)), value)
     parsed, is_complete = read_moment(text, settings.date_rules, settings.tzinfo)
     if parsed is None or not is_complete or (kind == "DATE" and time_of_day(parsed)):
         raise mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text)
+    if has_time_part(text) == (kind == "DATE") and "." not in text:
+        context.warn_extension(mysql_error(1525, "DATE" if kind == "DATE" else "DATETIME", text))
     zero = 2 if isinstance(parsed, ZeroDate) else 0
     if kind == "DATE":
         return _bind_written(SqlType("date", zero=zero), parsed.date())
-    return _bind_written(SqlType("datetime", scale=digits, zero=zero), parsed)
+    return _bind_written(SqlType("datetime", scale=min(count_fraction_digits(text), 6), zero=zero), parsed)
 
 
 def _bind_written(t: SqlType, value: Value) -> BoundLiteral:

@@ -12,6 +12,7 @@ from typing import Any
 
 from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
+from aurora_mysql.catalog.values.text_format import format_fixed
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
 from aurora_mysql.sql.bind.row_forms import wide_decimals, zero_dates
 from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
@@ -190,16 +191,12 @@ def to_text(value: Expr) -> Expr:
     if t.kind == "wide":
         return compute(types.STRING, partial(wide_decimals.format_number, t.scale), value)
     if t.kind in ("float", "double") and (scale := t.scale if t.declared is None else t.declared.scale):
-        return compute(types.STRING, partial(_format_fixed, scale), value)
+        return compute(types.STRING, partial(format_fixed, decimals=scale), value)
     if t.kind == "float":
         return cast(types.STRING, value, "float_text")
     if t.temporal:
         return cast(types.STRING, value, "text", t.scale, fallback=zero_dates.make_text_fallback(t.scale))
     return cast(types.STRING, to_displayed(value), "text", 0)
-
-
-def _format_fixed(scale: int, number: float) -> str:
-    return f"{number:.{scale}f}" if abs(number) < 1e15 else str(find_udf("my_fixed")(number, scale))
 
 
 def to_stored_text(value: Expr) -> Expr:

@@ -146,7 +146,8 @@ def _format(e: TypedSql) -> str:
             if e.type.scale and e.type.declared is None:
                 # The type has a fixed number of decimals, as for DOUBLE(m,d) or PI().
                 fast = f"printf('%.{e.type.scale}f', {e.sql})"
-                return f"CASE WHEN abs({e.sql}) < 1e15 THEN {fast} ELSE my_fixed({e.sql}, {e.type.scale}) END"
+                is_short = f"abs({e.sql}) < 1e{15 - e.type.scale}"
+                return f"CASE WHEN {is_short} THEN {fast} ELSE my_fixed({e.sql}, {e.type.scale}) END"
             return duckdb_forms.double_to_string(e.sql, f"my_dstr({e.sql})")
         case "float":
             return f"my_fstr({e.sql})"

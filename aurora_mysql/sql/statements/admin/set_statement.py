@@ -174,7 +174,7 @@ def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
 
 def _make_assignment(kind: str, name: str, text: str, params: list[Value]) -> _Assignment:
     """Build an assignment. For a system variable, a bare word (ON, utf8mb4, NULL) is not evaluated."""
-    if kind != "user" and text.replace("_", "").replace("-", "").isalnum() and not text[0].isdigit():
+    if kind != "user" and text.replace("_", "").replace("-", "").isalnum() and not text.lstrip("-")[0].isdigit():
         return _Assignment(kind, name, None if text.upper() == "DEFAULT" else text)
     literal = _parse_literal(text)
     if literal is None:

@@ -24,6 +24,9 @@ LONG_KEY = f'{{"{"k" * 65536}": 1}}'
         ("a  ", ColumnType("char", 3, charset="utf8mb4"), "a"),
         ("1e300", ColumnType("float", 60, 2), "inf"),
         ("1.239", ColumnType("float", 7, 2), "1.2400000095367432"),
+        ("0.125", ColumnType("double", 8, 2), "0.13"),
+        ("2030.5", ColumnType("year"), "2030"),
+        (".5", ColumnType("time", scale=1), "0"),
         pytest.param(LONG_KEY, ColumnType("json"), LONG_KEY, id="long key"),
     ],
 )

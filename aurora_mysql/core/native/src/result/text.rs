@@ -122,15 +122,13 @@ fn append_double(out: &mut Vec<u8>, number: f64) -> Result<()> {
 }
 
 fn append_fixed(out: &mut Vec<u8>, number: f64, decimals: usize) {
-    if number.abs() < LARGE_DOUBLE {
+    let shortest = number.to_string();
+    let significant = shortest.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    if significant > decimals {
         return out.extend_from_slice(format!("{number:.decimals$}").as_bytes());
     }
-    if decimals == 0 {
-        return out.extend(number.to_string().bytes());
-    }
-    // A double this large has at most one significant decimal.
-    let text = if number.fract() == 0.0 { format!("{number}.0") } else { format!("{number:.1}") };
-    out.extend(text.bytes().chain(repeat_n(b'0', decimals - 1)));
+    let point = (significant == 0 && decimals > 0).then_some(b'.');
+    out.extend(shortest.bytes().chain(point).chain(repeat_n(b'0', decimals - significant)));
 }
 
 fn append_field(out: &mut Vec<u8>, separator: u8, number: u8) {
