@@ -164,7 +164,7 @@ def datetime_from_text(text: str, rules: DateRules = REAL_DATE) -> tuple[Datetim
         # Before the seconds, a point only separates fields.
         width = 2 * (6 - len(parts))
         parts += [int(fraction[at : at + 2]) for at in range(0, min(len(fraction), width), 2)]
-        fraction, rest = None, fraction[width:]
+        rest, fraction = fraction[width:], None
     if len(parts) < 3 or (len(parts) < 6 and fraction is not None):
         raise TemporalError(zero=not match["digits"].strip("0"))
     parts += [0] * (6 - len(parts))

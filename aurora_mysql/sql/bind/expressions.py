@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from sqlglot import exp
@@ -94,6 +94,10 @@ class ExpressionBinder:
             return e, to_condition(get_row_form(e))
         except NoRowFormError:
             return e, tree.Unsupported(types.BOOL)
+
+    def bind_builtin(self, name: str, args: Sequence[BoundExpr]) -> BoundExpr:
+        """Bind a call that the statement only implies."""
+        return bind_call(self, FUNCTIONS[name], args)
 
     def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], tree.Expr] | None) -> _Node:
         """Give `e` the row form that `rule` returns. Without a rule for its operands, DuckDB computes the node."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol, TypeVar
 
 from sqlglot import exp
@@ -31,6 +31,8 @@ class Binder(Protocol):
     def bind(self, node: exp.Expression, scope: Scope) -> BoundExpr: ...
 
     def bind_condition(self, node: exp.Expression, scope: Scope) -> tuple[BoundExpr, Expr]: ...
+
+    def bind_builtin(self, name: str, args: Sequence[BoundExpr]) -> BoundExpr: ...
 
     def add_row_form(self, e: _Node, rule: Callable[[BindContext, _Node], Expr] | None) -> _Node: ...
 

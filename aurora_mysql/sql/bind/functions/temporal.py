@@ -10,7 +10,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import bind_call, binds_call, binds_syntax, make_call, row_rule
+from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import zero_dates
@@ -44,7 +44,6 @@ from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_operand
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.clock import READS_UTC, UNIX_TIME_END
 from aurora_mysql.sql.functions.scalar.intervals import unit_name
 from aurora_mysql.sql.functions.scalar.temporal_conversion import (
@@ -215,7 +214,7 @@ def _truncate_arguments(binder: Binder, e: FunctionCall) -> None:
     """Drop the digits beyond microseconds if sql_mode has TIME_TRUNCATE_FRACTIONAL."""
     if binder.context.settings.date_rules.truncates_fractions:
         e.args = [
-            bind_call(binder, FUNCTIONS["truncate"], [arg, bind_constant(types.INT, 6)])
+            binder.bind_builtin("truncate", [arg, bind_constant(types.INT, 6)])
             if arg.type.numeric and arg.type.decimals > 6
             else arg
             for arg in e.args

@@ -6,14 +6,12 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.functions.calls import bind_call
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.bound_tree.operators import BoundSubquery
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.functions.registry import FUNCTIONS
 from aurora_mysql.sql.functions.scalar.temporal_conversion import derive_precision, list_strings
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
@@ -50,13 +48,13 @@ def prepare_number(binder: Binder, e: BoundExpr) -> BoundExpr:
     if not all(arg.type.numeric or arg.type.kind == "time" for arg in e.args):
         return e
     numbers = [arg if arg.type.numeric else cast_implicitly(binder, arg, derive_number_type(arg)) for arg in e.args]
-    return bind_call(binder, FUNCTIONS[e.operation], numbers)
+    return binder.bind_builtin(e.operation, numbers)
 
 
 def prepare_operand(binder: Binder, e: BoundExpr) -> BoundExpr:
     """Return an operand of arithmetic, where DAYNAME is the number of the weekday."""
     is_day = isinstance(e, FunctionCall) and e.operation == "dayname"
-    number = bind_call(binder, FUNCTIONS["weekday"], e.args) if is_day else prepare_number(binder, e)
+    number = binder.bind_builtin("weekday", e.args) if is_day else prepare_number(binder, e)
     # MySQL always computes with a DOUBLE, which can't hold a datetime's fraction.
     if number is e or number.type.scale or number.type.kind == "double":
         return number
@@ -71,7 +69,7 @@ def prepare_pair(binder: Binder, a: BoundExpr, c: BoundExpr) -> tuple[BoundExpr,
     if not a.type.is_year or not (c.type.kind in _DATES or (c.is_date_string and not c.may_be_time)):
         return a, c
     if all(one.origin is None and not isinstance(one, BoundSubquery) for one in c.walk()):
-        return a, bind_call(binder, FUNCTIONS["year"], [c])
+        return a, binder.bind_builtin("year", [c])
     return binder.add_row_form(BoundExpr("year_start", SqlType("date", zero=2), (a,)), _make_year_start), c
 
 

@@ -109,7 +109,10 @@ def test_keywords_of_other_dialects_are_names(word: str) -> None:
     assert [name.this for name in tree.find_all(exp.Identifier)] == [word] * 6
 
 
-@pytest.mark.parametrize("sql", ["SELECT a FROM t GROUP BY a DESC", "SELECT IF(1)", "SELECT CAST(a AS CHAR CHARSET latin1 COLLATE latin1_bin)"])
+@pytest.mark.parametrize(
+    "sql",
+    ["SELECT a FROM t GROUP BY a DESC", "SELECT IF(1)", "SELECT CAST(a AS CHAR CHARSET latin1 COLLATE latin1_bin)"],
+)
 def test_syntax_without_a_tree_fails_only_when_it_runs(sql: str) -> None:
     check_text(sql)
     assert find_errno(sql) == 1064
