@@ -70,6 +70,8 @@ def bind_cast_to(binder: Binder, e: BoundExpr, to: exp.DataType) -> BoundCast:
         target = "double"
         if sizes[0] > _DOUBLE_BITS:
             binder.context.warn_extension(mysql_error(1426, sizes[0], "CAST", _DOUBLE_BITS))
+    if e.type.is_geometry and (target in types.NUMERIC or target == "year"):
+        binder.context.warn_extension(mysql_error(1210, f"cast_as_{target}"))
     if target in types.NUMERIC:
         e = prepare_number(binder, e)
     t = derive_cast_type(binder.context.settings, e.type, target, sizes, charset)

@@ -156,6 +156,10 @@ def comparison_operands(
 
 
 def _convert_operands(builder: Builder, a: TypedSql, c: TypedSql, operation: str, is_listed: bool) -> tuple[str, str]:
+    if not is_listed and find_tolerance(a, c) is not None:
+        # A subquery is matched by keys, which can't have a tolerance.
+        scale = types.computed_double([a.type, c.type]).scale
+        return f"round({as_double(a)}, {scale})", f"round({as_double(c)}, {scale})"
     a, c = _round_to_float(builder, a, c), _round_to_float(builder, c, a)
     if a.type.kind == "null" or c.type.kind == "null":
         return as_string(a), as_string(c)

@@ -27,8 +27,13 @@ def _cast_type(tokens: TokenWindow) -> FormWarning | None:
     return extension(1064, f"A cast to {tokens[0]}") if _is_cast_target(tokens) else None
 
 
-def _cast_digits(tokens: TokenWindow) -> FormWarning | None:
-    return extension(1064, "A cast to DOUBLE(M,D)") if _is_cast_target(tokens) and tokens[1] == "(" else None
+def _float_digits(tokens: TokenWindow) -> FormWarning | None:
+    if tokens[1] != "(":
+        return None
+    if _is_cast_target(tokens):
+        return extension(1064, "A cast to DOUBLE(M,D)") if tokens[0] == "DOUBLE" else None
+    has_scale = tokens.defines_table and tokens[3] == "," and tokens[4].isdecimal()
+    return extension(1425, "A scale above 30") if has_scale and float(tokens[4]) > 30 else None
 
 
 def _distinct(tokens: TokenWindow) -> FormWarning | None:
@@ -114,7 +119,8 @@ def _table_type(tokens: TokenWindow) -> FormWarning | None:
 
 RULES: dict[str, Rule] = {
     **dict.fromkeys(("INT", "INTEGER", "VARCHAR"), _cast_type),
-    "DOUBLE": _cast_digits,
+    "DOUBLE": _float_digits,
+    "FLOAT": _float_digits,
     "DISTINCT": _distinct,
     "BY": _window_position,
     "NTILE": _ntile,
