@@ -5,7 +5,7 @@ They differ from `converters` in these ways:
 - Numbers and dates may have Unicode digits, spaces and punctuation. Some rare forms of dates and times are invalid.
 - A CHAR is not trimmed again after it is cut, a latin1 TEXT is measured in UTF-8, and the text of a DOUBLE is cut off.
 - A FLOAT(M,D) may overflow to infinity. It and DOUBLE(M,D) are rounded half up, and a YEAR is not rounded.
-- JSON keys have no limit.
+- JSON keys have no limit, nor has a DOUBLE that becomes a SET.
 - A number becomes a TIME as its text does, and a time becomes an integer as its digits do.
 """
 
@@ -51,9 +51,9 @@ def logged_converter(column: Column, **options: Any) -> Converter:
             TEXT_BYTES[kind.name],
         )
         return lambda value, row, warn: unlimited(value, row, warn).encode()[:size].decode(errors="ignore")
-    if kind.name in ("varchar", "binary", "varbinary"):
-        cut = converter(column, **options)
-        return lambda value, row, warn: cut(to_text(value) if isinstance(value, float) else value, row, warn)
+    if kind.name in ("varchar", "binary", "varbinary", "set"):
+        store, read_double = converter(column, **options), Decimal if kind.name == "set" else to_text
+        return lambda value, row, warn: store(read_double(value) if isinstance(value, float) else value, row, warn)
     if kind.name not in _PARSED_TYPES:
         return converter(column, **options)
     is_sized_float = kind.name == "float" and kind.length is not None and kind.scale is not None

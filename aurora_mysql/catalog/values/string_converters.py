@@ -224,6 +224,8 @@ def set_converter(column: Column, strict: bool) -> Converter:
         full_mask = (1 << len(values)) - 1
         if isinstance(value, int | float | Decimal):
             mask = int(clamp_number(value))
+            if isinstance(value, float):
+                mask = max(-(2**63), min(mask, 2**63 - 1))
             if mask & ~full_mask:
                 reporter.truncated(row, warn)
             return format_mask(mask & full_mask)

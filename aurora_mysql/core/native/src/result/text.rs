@@ -124,11 +124,11 @@ fn append_double(out: &mut Vec<u8>, number: f64) -> Result<()> {
 fn append_fixed(out: &mut Vec<u8>, number: f64, decimals: usize) {
     let shortest = number.to_string();
     let significant = shortest.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    if significant > decimals {
-        return out.extend_from_slice(format!("{number:.decimals$}").as_bytes());
-    }
-    let point = (significant == 0 && decimals > 0).then_some(b'.');
-    out.extend(shortest.bytes().chain(point).chain(repeat_n(b'0', decimals - significant)));
+    // Only formatting with a precision rounds a tie to the even digit.
+    let kept = significant.min(decimals);
+    let text = if significant == 0 { shortest } else { format!("{number:.kept$}") };
+    let point = (kept == 0 && decimals > 0).then_some(b'.');
+    out.extend(text.bytes().chain(point).chain(repeat_n(b'0', decimals - kept)));
 }
 
 fn append_field(out: &mut Vec<u8>, separator: u8, number: u8) {

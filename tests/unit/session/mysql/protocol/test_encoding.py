@@ -47,7 +47,7 @@ def text(value: Any, type_code: int = c.TYPE_VAR_STRING, collation: str = UTF8, 
     ],
 )
 def test_double_is_formatted_like_mysql(value: float, expected: str) -> None:
-    assert text(value, c.TYPE_DOUBLE).decode() == expected
+    assert text(value, c.TYPE_DOUBLE, decimals=31).decode() == expected
 
 
 @pytest.mark.parametrize(
@@ -55,16 +55,17 @@ def test_double_is_formatted_like_mysql(value: float, expected: str) -> None:
     [(1.5, "1.5"), (0.1, "0.1"), (16777216.0, "16777200"), (123456.789, "123457"), (1e20, "1e20"), (1e-7, "0.0000001")],
 )
 def test_float_is_formatted_like_mysql(value: float, expected: str) -> None:
-    assert text(value, c.TYPE_FLOAT).decode() == expected
+    assert text(value, c.TYPE_FLOAT, decimals=31).decode() == expected
 
 
 def test_random_numbers_are_formatted_as_string_conversions_do() -> None:
     rng = random.Random(1)
     for _ in range(2000):
         value = rng.choice((1, -1)) * rng.getrandbits(rng.choice((8, 24, 53))) * 2.0 ** rng.randint(-70, 20)
-        assert text(value, c.TYPE_DOUBLE).decode() == format_double(value)
-        assert text(value, c.TYPE_FLOAT).decode() == format_digits(f"{value:.5e}")
+        assert text(value, c.TYPE_DOUBLE, decimals=31).decode() == format_double(value)
+        assert text(value, c.TYPE_FLOAT, decimals=31).decode() == format_digits(f"{value:.5e}")
         assert text(value, c.TYPE_DOUBLE, decimals=3).decode() == format_fixed(value, 3)
+        assert text(value // 1, c.TYPE_DOUBLE, decimals=0).decode() == format_fixed(value // 1, 0)
 
 
 @pytest.mark.parametrize(
