@@ -14,6 +14,26 @@ Value = Any
 _WIDE_TYPES = (252, 245, 255)
 
 
+class CollatedText(str):
+    """A user variable's string, with the name of its collation, or of its introducer's character set."""
+
+    __slots__ = ("collation",)
+    collation: str
+
+
+def add_collation(value: Value, collation: str | None) -> Value:
+    """Return `value` as a user variable holds it."""
+    if not isinstance(value, str) or collation in (None, "utf8mb4", "utf8mb4_0900_ai_ci"):
+        return value
+    text = CollatedText(value)
+    text.collation = str(collation)
+    return text
+
+
+def drop_collation(value: Value) -> Value:
+    return str(value) if isinstance(value, CollatedText) else value
+
+
 class ColumnSizer(Protocol):
     """Adapts a column's length to the literals of one execution of a cached plan."""
 
@@ -32,8 +52,9 @@ class ResultColumn:
     `type_code` is the protocol's field type (MYSQL_TYPE_*), `collation_id` is 63 for binary data and numbers,
     `length_bytes` is the display length, and `flags` are the protocol's column flags (NOT_NULL 1, PRI_KEY 2, ...).
 
-    Clients don't get the last three fields. `byte_codec` encodes the strings for a binary column, unless they are
-    UTF-8. `members` lists the values of an ENUM or SET, which a numeric column stores by number.
+    Clients don't get the last four fields. `byte_codec` encodes the strings for a binary column, unless they are
+    UTF-8. `members` lists the values of an ENUM or SET, which a numeric column stores by number. A user variable
+    takes `source_collation`.
     """
 
     name: str
@@ -49,6 +70,7 @@ class ResultColumn:
     byte_codec: str | None = None
     members: Sequence[str] = ()
     sizer: ColumnSizer | None = field(default=None, compare=False)
+    source_collation: str | None = field(default=None, compare=False)
 
     @property
     def value_format(self) -> tuple[int, int, int, int]:

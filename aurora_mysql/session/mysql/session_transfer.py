@@ -23,6 +23,7 @@ from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.result import CollatedText, add_collation, drop_collation
 
 log = logging.getLogger(__name__)
 
@@ -51,6 +52,10 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
         "context": {
             **{name: getattr(ctx, name) for name in _FIELDS},
             "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
+            "user_variables": {name: drop_collation(value) for name, value in ctx.user_variables.items()},
+        },
+        "collations": {
+            name: one.collation for name, one in ctx.user_variables.items() if isinstance(one, CollatedText)
         },
         "id": ctx.connection_id,
         "account": [ctx.user.user, ctx.user.host],
@@ -86,6 +91,8 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
         raise mysql_error(1043)
     session = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _restore_context(connection, session)
+    for name, collation in session.get("collations", {}).items():
+        ctx.user_variables[name] = add_collation(ctx.user_variables[name], collation)
     check_online(server.services, ctx)
     connection.peer_host, capabilities, collation_id, expired = session["client"]
     handler = CommandHandler(connection, ctx, capabilities, collation_id, password_expired=expired)

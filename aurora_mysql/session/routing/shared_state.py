@@ -13,4 +13,5 @@ STATEMENT: Final = "statement:"
 #: The prefix of the key of a statement made by the SQL statement PREPARE. The value is its SQL text.
 PREPARED_SQL: Final = "prepared:"
 #: Precedes either of these keys. The value is the [database, sql_mode] in which the statement was prepared.
+#: Before a user variable's key, the value is the variable's collation.
 ORIGIN: Final = "origin:"

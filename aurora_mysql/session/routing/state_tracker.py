@@ -16,6 +16,7 @@ from aurora_mysql.session.routing.link_protocol import Changes, Counters
 from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, ORIGIN, PREPARED_SQL, STATEMENT
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext, Warning_
+from aurora_mysql.sql.result import CollatedText, add_collation
 
 _SETTINGS: Final = "settings"
 _WARNINGS: Final = "warnings"
@@ -50,6 +51,8 @@ class StateTracker:
         self._settings: tuple[Any, ...] = ()
         self._warnings: list[Warning_] = []
         self._user_variables: dict[str, Any] = {}
+        #: The user variables for which the shared state may have a collation.
+        self._collated: set[str] = set()
         self._prepared_sql: dict[str, StatementSource] = {}
         self._last_statement_id = 0
         #: The source and parameter types of every prepared statement, including those that are not prepared here.
@@ -82,6 +85,12 @@ class StateTracker:
         if ctx.user_variables or self._user_variables:
             for name, value in _find_changes(ctx.user_variables, self._user_variables):
                 changes[_VARIABLE + name] = None if value is _MISSING else _pack(value)
+                if isinstance(value, CollatedText):
+                    changes[ORIGIN + _VARIABLE + name] = _pack(value.collation)
+                    self._collated.add(name)
+                elif name in self._collated:
+                    changes[ORIGIN + _VARIABLE + name] = None
+                    self._collated.remove(name)
         if ctx.prepared_sql or self._prepared_sql:
             for name, source in _find_changes(ctx.prepared_sql, self._prepared_sql):
                 changes[PREPARED_SQL + name] = None if source is _MISSING else _pack(source.sql)
@@ -148,6 +157,9 @@ class StateTracker:
                 if data is None and ORIGIN + key not in changes:
                     self._unused_origins.append(ORIGIN + key)
             elif f"{kind}:" == _VARIABLE:
+                if (collation := changes.get(ORIGIN + key)) is not None:
+                    value = add_collation(value, _unpack(collation))
+                    self._collated.add(name)
                 _assign(name, _MISSING if data is None else value, ctx.user_variables, self._user_variables)
             elif f"{kind}:" == PREPARED_SQL:
                 source = _MISSING if data is None else self._make_source(value, changes.get(ORIGIN + key))

@@ -83,6 +83,7 @@ def define_result_column(out: OutputColumn) -> ResultColumn:
         result.flags &= ~(_KEY_FLAGS | (BINARY if out.type.numeric else 0))
         result.decimals = 0 if out.type.kind in ("string", "binary") else result.decimals
     result.byte_codec = out.type.byte_codec
+    result.source_collation = out.type.collation or out.type.literal_charset
     return result
 
 

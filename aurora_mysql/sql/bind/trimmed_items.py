@@ -80,7 +80,7 @@ class ItemTrimmer:
 
 
 def _trim_literal(e: BoundLiteral) -> TrimmedItem:
-    item = TrimmedItem("literal", e.type, (), e.value, e.param_index)
+    item = TrimmedItem(e.operation if e.type.kind == "null" else "literal", e.type, (), e.value, e.param_index)
     if isinstance(e.value, str | bytes) and len(e.value) > _MAX_LITERAL_CHARS:
         item.value, item.chars = MISSING, len(e.value)
     elif e.type.kind in ("double", "float"):

@@ -80,6 +80,7 @@ class SessionContext:
         programs: (kind, database, name) of the running stored programs, outermost first.
         busy_tables: (database, table) of the tables whose triggers are running.
         locks_program_reads: a write is running, so subqueries in its triggers and functions take locks.
+        locks_value_reads: SET, DO or a procedure is evaluating an expression, whose subqueries take locks.
         stored_calls: results of the stored functions called by the query that is being bound.
         prepared_sql: the statements made by the SQL statement PREPARE, by lower-case name.
         found_rows_flag: CLIENT_FOUND_ROWS was negotiated: UPDATE counts matched rows, not changed ones.
@@ -160,6 +161,7 @@ class SessionContext:
     programs: list[tuple[str, str, str]] = field(default_factory=list)
     busy_tables: list[tuple[str, str]] = field(default_factory=list)
     locks_program_reads: bool = False
+    locks_value_reads: bool = field(default=False, kw_only=True)
     stored_calls: CallResults | None = None
     status: dict[str, Any] = field(default_factory=dict)
     diagnostics: Diagnostics | None = None
@@ -212,6 +214,11 @@ class SessionContext:
     def make_source(self, sql: str) -> StatementSource:
         """Return `sql` with the current database and sql_mode."""
         return StatementSource(sql, self.database, self.settings.sql_mode_text)
+
+    @property
+    def is_in_substatement(self) -> bool:
+        """True while a stored function or trigger runs, which is a part of its caller's statement."""
+        return any(kind in ("FUNCTION", "TRIGGER") for kind, _, _ in self.programs)
 
     @property
     def shown_info(self) -> str | None:

@@ -54,8 +54,7 @@ async def run_plan(
         finally:
             ctx.ddl_text = ""
     if plan.writes or ctx.diagnostics is not None:
-        strict = ctx.settings.strict and not getattr(plan, "ignore", False)
-        diagnostics(ctx).strict = plan.writes and strict
+        diagnostics(ctx).strict = _is_strict(plan, ctx)
     if not plan.needs_transaction:
         return await plan.run(ctx, ctx.transaction, params)
     if ctx.transaction is None and not ctx.autocommit:
@@ -63,6 +62,20 @@ async def run_plan(
     if ctx.transaction is not None:
         return await _run_in_transaction(services, ctx, ctx.transaction, plan, params)
     return await _run_autocommit(services, ctx, plan, params)
+
+
+async def run_nested_plan(ctx: SessionContext, tx: Transaction, plan: Plan, params: Sequence[Value]) -> Result:
+    """Run a statement of a function or trigger, whose strictness doesn't depend on the calling statement."""
+    session = diagnostics(ctx)
+    before, session.strict = session.strict, _is_strict(plan, ctx)
+    try:
+        return await plan.run(ctx, tx, params)
+    finally:
+        session.strict = before
+
+
+def _is_strict(plan: Plan, ctx: SessionContext) -> bool:
+    return plan.writes and ctx.settings.strict and not getattr(plan, "ignore", False)
 
 
 def writes_stored_tables(plan: Plan, ctx: SessionContext) -> bool:

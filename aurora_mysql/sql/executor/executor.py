@@ -24,7 +24,7 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
 from aurora_mysql.sql.executor import prepared_plans, sql_prepare
-from aurora_mysql.sql.executor.autocommit import run_plan, writes_stored_tables
+from aurora_mysql.sql.executor.autocommit import run_nested_plan, run_plan, writes_stored_tables
 from aurora_mysql.sql.executor.caches.text_cache import (
     KnownStatement,
     KnownStatements,
@@ -146,6 +146,12 @@ class Executor(SessionOperations):
         except duckdb.Error as error:
             raise map_duckdb_error(error) from None
 
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+        is_call = (
+            statement.type == "EXECUTE" and caller.tx is None and sql_prepare.is_stored_call(caller.ctx, statement)
+        )
+        return sql_prepare.call_from_program(self, caller.ctx, statement) if is_call else None
+
     def compile_function(self, node: Node, table: Table, ctx: SessionContext) -> RowFunction | None:
         compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx))
         return None if compiled is None or compiled.may_wait else compiled.compute
@@ -166,7 +172,7 @@ class Executor(SessionOperations):
             self.planning.check_privileges(ctx, cached)
             savepoint, user_variables, warning_count = tx.statement_mark(), ctx.user_variables.copy(), len(ctx.warnings)
             try:
-                result = await cached.plan.run(ctx, tx, params)
+                result = await run_nested_plan(ctx, tx, cached.plan, params)
                 return name_result_columns(result, cached.headings, params, literal_texts(statement))
             except StalePlanError:
                 continue

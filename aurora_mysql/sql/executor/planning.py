@@ -100,6 +100,7 @@ class Planning:
             (ctx.connection_id, ctx.temporary.version) if ctx.temporary.tables else None,
             statements.reads_lock(self.services, ctx) if reads_lock is None else reads_lock,
             ctx.locks_program_reads,
+            ctx.locks_value_reads and self._engine.is_writer,
             self.services.variables.global_value("ngram_token_size"),
             self.services.variables.global_value("log_queries_not_using_indexes"),
         )

@@ -28,6 +28,7 @@ from aurora_mysql.sql.parse.tokens.lexer import syntax_error
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.embedded_sql import shows_diagnostics
 from aurora_mysql.sql.statements.dml.scanned_insert import ScannedInsert
 from aurora_mysql.sql.statements.transactions.statements import is_transaction_control
 
@@ -81,7 +82,22 @@ async def prepare(planning: Planning, ctx: SessionContext, source: StatementSour
         if cached.headings and prepared.columns is not None:
             prepared.columns = name_columns(prepared.columns, cached.headings, values, literal_texts(probe))
         prepared.shared = cached.plan.cacheable or isinstance(cached.plan, ScannedInsert)
+    if not ctx.programs:
+        await _warn_if_invalid(planning, ctx, statement)
     return prepared
+
+
+async def _warn_if_invalid(planning: Planning, ctx: SessionContext, statement: Statement) -> None:
+    """Warn about a statement that MySQL refuses to prepare. Here only its execution may fail."""
+    if shows_diagnostics(statement):
+        ctx.warn("Warning", 1295, mysql_error(1295).message)
+    elif statement.type in ("CREATE", "ALTER", "DROP", "TRUNCATE", "RENAME") and not statement.param_count:
+        try:
+            await planning.plan_any(ctx, statement)
+        except MySQLError as error:
+            if ctx.kill_query:
+                raise
+            ctx.warn("Warning", error.errno, error.message)
 
 
 async def _try_plan_sample(

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.executor.prepared_plans import record_source
+from aurora_mysql.sql.executor.prepared_plans import record_source, use_database_of
 from aurora_mysql.sql.parse.bound_values import bind
 from aurora_mysql.sql.parse.mode_rewrite import split_in_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import parse_sql_mode
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
-from aurora_mysql.sql.result import Value
-from aurora_mysql.sql.routines import call
+from aurora_mysql.sql.result import ResultSet, Value, drop_collation
+from aurora_mysql.sql.routines import call, invocation
+from aurora_mysql.sql.routines.compiled import ProgramRunner
+from aurora_mysql.sql.routines.variables import Variables
 
 
 def parse_prepare(ctx: SessionContext, statement: Statement) -> tuple[str, str]:
@@ -63,6 +68,17 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
     return source, split(" ".join(variables.get(index, token) for index, token in enumerate(bound.tokens)))[0]
 
 
+async def call_from_program(
+    runner: ProgramRunner, ctx: SessionContext, statement: Statement
+) -> AsyncGenerator[ResultSet, None]:
+    """Run a procedure's EXECUTE of a CALL, whose arguments can't name local variables."""
+    source, bound = bind_execute(ctx, statement)
+    with use_database_of(source, runner.services.engine, ctx):
+        async with aclosing(invocation.call(runner, bound, Variables(runner, ctx))) as results:
+            async for result in results:
+                yield result
+
+
 def _split_source(source: StatementSource) -> Statement:
     return split_in_mode(source.sql, parse_sql_mode(source.sql_mode))[0]
 
@@ -70,4 +86,4 @@ def _split_source(source: StatementSource) -> Statement:
 def _user_variable(ctx: SessionContext, token: str) -> Value:
     if not token.startswith("@") or token.startswith("@@"):
         raise mysql_error(1064, token, 1)
-    return ctx.user_variables.get(token[1:].strip("`").lower())
+    return drop_collation(ctx.user_variables.get(token[1:].strip("`").lower()))

@@ -8,9 +8,12 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from decimal import Decimal
 
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.conversion_errors import BytesLiteral
 from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.parse.created_columns import list_created_items
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, find_decimal_kind, to_literal
+from aurora_mysql.sql.parse.typed_literals import call_for
 from aurora_mysql.sql.result import Value
 
 _NUMBER = re.compile(r"(?!-[0.]*$)-?(?:0|[1-9][0-9]{0,34})(\.[0-9]{1,30})?")
@@ -19,6 +22,14 @@ _BY = re.compile(r"\bBY\b", re.IGNORECASE)
 _MAX_MARKED_CHARS = 256
 #: Longer bytes don't go through the text cache, which would convert them on the event loop.
 _MAX_CACHED_BYTES = 4096
+#: The type of a parameter that is a whole item of CREATE TABLE ... SELECT.
+_COLUMN_TYPES: dict[type, ColumnType] = {
+    int: ColumnType("bigint"),
+    float: ColumnType("double"),
+    Decimal: ColumnType("decimal", 65, 30),
+    bytes: ColumnType("varbinary", 65_535),
+    **dict.fromkeys((str, type(None)), ColumnType("varchar", 16_383)),
+}
 
 
 class BoundText(str):
@@ -108,6 +119,7 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
     remaining = enumerate(values)
     tokens, literals = list(statement.tokens), {}
     numeric, positional = set(), _find_possible_positions(statement)
+    created = {item.start: has_alias for item, has_alias in list_created_items(statement) if len(item) == 1}
     for index, (kind, value) in statement.literals.items():
         if kind != "p":
             literals[index] = (kind, value)
@@ -116,9 +128,14 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         if isinstance(value, str | float) and is_limit_argument(tokens, index):
             numeric.add(number)
             value = _row_count(value)
+        elif isinstance(value, int) and value < 0 and is_limit_argument(tokens, index):
+            raise mysql_error(1690, "unsigned integer", "EXECUTE")
         elif isinstance(value, dt.date) and tokens[index - 2][:20].upper() == "UNIX_TIMESTAMP":
             value = f"{value:%Y-%m-%d %H:%M:%S.%f}"  # MySQL types this parameter as DATETIME(6).
         bound_kind, bound_value, tokens[index] = to_literal(value)
+        if index in created and (declared := _choose_column_type(value)):
+            tokens[index] = f"{call_for(declared)}({tokens[index]})" + ("" if created[index] else " AS `?`")
+            continue
         if bound_kind == "s" or (isinstance(value, int) and value >= 0 and index in positional):
             tokens[index] = BoundText.mark(tokens[index], number)
         if bound_kind:
@@ -131,6 +148,14 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
     bound = Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
     bound.numeric_placeholders = frozenset(numeric)
     return bound
+
+
+def _choose_column_type(value: Value) -> ColumnType | None:
+    """Return None for a value that needs its literal's type."""
+    kind = _COLUMN_TYPES.get(type(value))
+    if kind is not None and isinstance(value, str | bytes):
+        return kind if len(value) <= (kind.length or 0) else None
+    return None if isinstance(value, int | Decimal) and not -(2**63) <= value < 2**63 else kind
 
 
 def _find_possible_positions(statement: Statement) -> set[int]:

@@ -23,19 +23,21 @@ VARIABLE_PARAMETER = "variable_parameter"
 #: Types whose values behave differently from the literals that represent them.
 _UNLIKE_LITERALS = frozenset(("enum", "set", "bit", "float", "date", "datetime", "timestamp", "time"))
 #: No variable can be declared larger, but a client could write the call directly.
-_MAX_LENGTH, _MAX_DECIMALS = 255, 30
+_MAX_LENGTH, _MAX_VARYING_LENGTH, _MAX_DECIMALS = 255, 65_535, 30
 
 
 def needs_call(kind: ColumnType) -> bool:
     """Return True if a bare literal would lose this type."""
-    return kind.name in _UNLIKE_LITERALS or kind.zerofill
+    return kind.name in _UNLIKE_LITERALS or kind.zerofill or (kind.name == "double" and kind.scale is not None)
 
 
 @lru_cache(maxsize=256)
 def call_for(kind: ColumnType) -> str:
     """Return the name of the function that gives its argument this type."""
 
-    text = type_text(kind) + (f" COLLATE {kind.collation}" if kind.collation else "")
+    text = type_text(kind) + (
+        f" CHARSET {kind.collation.partition('_')[0]} COLLATE {kind.collation}" if kind.collation else ""
+    )
     return _PREFIX + text.encode().hex().upper()
 
 
@@ -63,6 +65,5 @@ def _decode_type(name: str) -> ColumnType | None:
         kind = parse_type(TokenCursor.from_sql(bytes.fromhex(name.removeprefix(_PREFIX)).decode()))
     except (ValueError, MySQLError):
         return None  # a user's stored function
-    return (
-        kind if needs_call(kind) and (kind.length or 0) <= _MAX_LENGTH and (kind.scale or 0) <= _MAX_DECIMALS else None
-    )
+    max_length = _MAX_VARYING_LENGTH if kind.name in ("varchar", "varbinary") else _MAX_LENGTH
+    return kind if (kind.length or 0) <= max_length and (kind.scale or 0) <= _MAX_DECIMALS else None

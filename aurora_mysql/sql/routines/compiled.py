@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, Protocol, cast
 
@@ -13,6 +13,8 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices, RunInner
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import statement_time
+from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import ResultSet
 from aurora_mysql.sql.routines.program import Program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.variables import Variables
@@ -68,6 +70,9 @@ class ProgramCompiler(Protocol):
 class ProgramRunner(RunInner, Protocol):
     @property
     def programs(self) -> ProgramCompiler: ...
+
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+        """Return the results if `statement` is the EXECUTE of a stored procedure's CALL."""
 
 
 def get_runner(services: InstanceServices) -> ProgramRunner:

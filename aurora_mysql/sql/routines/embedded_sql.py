@@ -34,6 +34,10 @@ def returns_rows(statement: Statement) -> bool:
     return find_verb(statement) in _RESULT_STATEMENTS
 
 
+def shows_diagnostics(statement: Statement) -> bool:
+    return statement.type == "SHOW" and "".join(statement.tokens[1:2]).upper() in ("WARNINGS", "ERRORS", "COUNT")
+
+
 def check_nested_statement(statement: Statement) -> None:
     """Reject dynamic SQL and commits in a function or trigger, which run in their caller's transaction."""
     words = [token.upper() for token in statement.tokens[:3]]

@@ -22,10 +22,12 @@ from aurora_mysql.sql.result_types import from_type
 from aurora_mysql.sql.routines import conditions
 from aurora_mysql.sql.routines.call import enter_procedure, is_stored_call, resolve_call
 from aurora_mysql.sql.routines.compiled import CompiledProgram, ProgramRunner, StepKind
+from aurora_mysql.sql.routines.embedded_sql import shows_diagnostics
 from aurora_mysql.sql.routines.flow import CursorUse, Declare, Fail, Task, Test
 from aurora_mysql.sql.routines.nodes import Assign, Diagnostics, Return, Signal, Sql
 from aurora_mysql.sql.routines.program import Program, routine_program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
+from aurora_mysql.sql.routines.value_rules import check_selected_values
 from aurora_mysql.sql.routines.variables import Variables, fetch_rows
 from aurora_mysql.sql.type_rules.truth import is_true
 
@@ -160,14 +162,16 @@ class Invocation(Variables):
     async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet, None]:
         """Run a statement. A query that `is_typed` uses its step's plan, so its columns are the same as in the core."""
         ctx, statement = self.ctx, task.statement
-        if is_stored_call(statement, ctx.database):
+        dynamic = self.runner.try_call_dynamic(statement, self)
+        if dynamic is not None or is_stored_call(statement, ctx.database):
             ctx.warnings.clear()
-            async with aclosing(call(self.runner, statement, self)) as results:
+            async with aclosing(dynamic or call(self.runner, statement, self)) as results:
                 async for nested in results:
                     yield nested
             self._proceed()
             return
-        ctx.clear_warnings()
+        if not (keeps_warnings := shows_diagnostics(statement)):
+            ctx.clear_warnings()
         try:
             bound = self.bind(statement) if task.into else self.bind_result(statement, is_compiled=is_typed)
             result = Ok() if self.try_set_counter(statement) else await self.runner(ctx, bound, self.tx)
@@ -178,18 +182,20 @@ class Invocation(Variables):
         elif isinstance(result, ResultSet):
             ctx.row_count = -1
             if task.into:
-                await self._select_into(task.into, result)
+                await self._select_into(task, result)
             else:
                 yield result
-        self._proceed(ctx.warnings)
+        self._proceed(() if keeps_warnings else ctx.warnings)
 
-    async def _select_into(self, targets: Sequence[str], result: ResultSet) -> None:
-        rows = await fetch_rows(result, 2)
+    async def _select_into(self, task: Sql, result: ResultSet) -> None:
+        targets, rows = task.into, await fetch_rows(result, 2)
         if len(targets) != len(result.columns):
             raise mysql_error(1222)
         if len(rows) > 1:
             raise mysql_error(1172)
         if rows:
+            if not any(name.startswith("@") for name in targets):
+                check_selected_values(self.ctx, task.statement)
             self.assign_row(targets, rows[0], result.columns)
         else:
             self.ctx.warn("Warning", 1329, mysql_error(1329).message)
@@ -245,6 +251,8 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
                 if caller.tx is not None:
                     raise mysql_error(1415, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
                 yield result
+    if ctx.database in catalog.databases and ctx.database not in runner.services.engine.catalog.databases:
+        ctx.database = ""
     for variable, argument in outputs:
         if not argument.is_placeholder:
             name = caller.find_target(argument.source) or ("", argument.source.strip("`").lower())

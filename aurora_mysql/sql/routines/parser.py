@@ -83,6 +83,8 @@ class BodyParser:
         self._ansi = ansi_quotes
         self.cur = _cursor(source, is_new=is_new, ansi_quotes=ansi_quotes)
         self._labels: list[tuple[str, bool]] = []
+        #: A handler may reuse the labels before this index, which are outside it.
+        self._first_label = 0
         self._names: list[set[str]] = [set(parameters)]
         self._cursors: list[set[str]] = []
         self._conditions: list[dict[str, Condition]] = []
@@ -146,7 +148,7 @@ class BodyParser:
             return ""
         name = self.cur.expect_ident().lower()
         self.cur.expect_op(":")
-        if any(name == enclosing for enclosing, _ in self._labels):
+        if any(name == enclosing for enclosing, _ in self._labels[self._first_label :]):
             raise mysql_error(1309, name)
         return name
 
@@ -185,7 +187,9 @@ class BodyParser:
             exits = cur.next().upper == "EXIT"
             cur.expect_word("HANDLER", "FOR")
             conditions = cur.parse_list(lambda: self._condition(named=True))
+            outer, self._first_label = self._first_label, len(self._labels)
             block.handlers.append(Handler(exits, conditions, self._node()))
+            self._first_label = outer
             return
         name = cur.expect_ident().lower()
         if cur.accept_word("CONDITION"):

@@ -6,13 +6,16 @@ With ``v = 5``, ``SELECT v FROM t WHERE a = v`` becomes ``SELECT 5 AS `v` FROM t
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS, WIDE_CHARSETS
 from aurora_mysql.catalog.collations.keys import is_case_sensitive
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.text_format import format_datetime, format_time
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.engine.keys import INTEGER_TYPES
+from aurora_mysql.sql.parse.bound_values import is_limit_argument
+from aurora_mysql.sql.parse.created_columns import list_created_items
 from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.keywords import SELECT_MODIFIERS, word_set
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, to_literal
@@ -84,20 +87,30 @@ def bind_variables(statement: Statement, look_up: Lookup, *, has_rows: bool) -> 
     #: Tokens to insert before and after a value, by token index.
     wrappers: dict[int, tuple[list[str], list[str]]] = {}
     key = tuple(tokens)
-    items = _single_token_items(key)
+    items, created = _single_token_items(key), list_created_items(statement)
     for index, name in find_references(statement, has_rows=has_rows).items():
-        token, (declared, value) = tokens[index], look_up(name)
+        token, (declared, value) = name[1] if name[0] else tokens[index], look_up(name)
         if declared is None:
             continue
         if name[0]:
             removed |= {index + 1, index + 2}
-        if value is not None:
+        span = range(index, index + (3 if name[0] else 1))
+        if declared.name in INTEGER_TYPES and is_limit_argument(tokens, index):
+            value = (value or 0) % 2**64
+        elif (declared.charset and is_collation_read(statement, index)) or (
+            _defines_column(span, declared, created)
+            and not isinstance(value, ZeroDate)
+            and not is_search_operand(statement, index)
+        ):
+            value, is_json = _format_fraction(value, declared), declared.name == "json"
+            wrappers[index] = (["CAST", "("], ["AS", "JSON", ")"]) if is_json else ([call_for(declared), "("], [")"])
+        elif value is not None:
             value, first, last = _typed_literal(statement, index, declared, value)
             if not first and isinstance(value, int) and index in _sort_item_starts(key):
                 first, last = ["COALESCE", "("], [")"]  # A bare number would be the position of a select item.
             if first:
                 wrappers[index] = first, last
-        if index in items:
+        if index in items or (span, False) in created:
             wrappers.setdefault(index, ([], []))[1].extend(("AS", f"`{token.strip('`')}`"))
         kind, bound_value, texts[index] = to_literal(value)
         if kind:
@@ -116,6 +129,26 @@ def bind_variables(statement: Statement, look_up: Lookup, *, has_rows: bool) -> 
     return Statement(text, texts, literals, statement.type, statement.param_count, hints=statement.hints)
 
 
+def _defines_column(span: range, declared: ColumnType, items: Sequence[tuple[range, bool]]) -> bool:
+    """Return True if a variable gives its type to a new table's column.
+
+    A longer item needs an alias, or the typed call would show in its name. There, a string adopts others' collations.
+    """
+    return any(span == item or (has_alias and span.start in item and not declared.charset) for item, has_alias in items)
+
+
+def _is_in_arithmetic(tokens: Sequence[str], index: int) -> bool:
+    after = index + 3 if "." in tokens[index + 1 : index + 2] else index + 1
+    previous = next((tokens[at] for at in range(index - 1, -1, -1) if tokens[at] != "("), "")
+    following = next((tokens[at] for at in range(after, len(tokens)) if tokens[at] != ")"), "")
+    return bool({previous, following} & {"+", "-", "*"}) and not is_limit_argument(tokens, index)
+
+
+def is_collation_read(statement: Statement, index: int) -> bool:
+    """Return True if the name at `index` is the argument of a function that reports its declared collation."""
+    return statement.tokens[index - 1] == "(" and statement.tokens[index - 2].upper() in ("CHARSET", "COLLATION")
+
+
 def _typed_literal(
     statement: Statement, index: int, declared: ColumnType, value: Value
 ) -> tuple[Value, list[str], list[str]]:
@@ -126,8 +159,10 @@ def _typed_literal(
             return value, ["_binary"], []
         if declared.name == "json":
             return value, ["CAST", "("], ["AS", "JSON", ")"]
+        if declared.unsigned and declared.name in INTEGER_TYPES and _is_in_arithmetic(statement.tokens, index):
+            return value, [call_for(declared), "("], [")"]
         if needs_call(declared) and not isinstance(value, ZeroDate) and not is_search_operand(statement, index):
-            return repr(value) if isinstance(value, float) else value, [call_for(declared), "("], [")"]
+            return repr(value) if declared.name == "float" else value, [call_for(declared), "("], [")"]
     if isinstance(value, str) and not is_column_operand(statement, index):
         charset = ["USING", f"`{declared.charset}`", ")"]
         if has_case_sensitive_collation(declared):

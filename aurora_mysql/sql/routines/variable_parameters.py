@@ -61,4 +61,4 @@ def _choose_type(statement: Statement, index: int, declared: ColumnType) -> Colu
         return ColumnType("text") if binding.is_search_operand(statement, index) else declared
     if binding.has_case_sensitive_collation(declared) and not binding.is_column_operand(statement, index):
         return declared
-    return replace(declared, collation=None)
+    return declared if binding.is_collation_read(statement, index) else replace(declared, collation=None)

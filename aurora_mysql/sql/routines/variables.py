@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 import re
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import lru_cache
 from typing import Any
 
@@ -25,6 +25,7 @@ from aurora_mysql.sql.result import ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.flow import Local, Names, Test
 from aurora_mysql.sql.routines.local_expressions import Name, name_user_variables, referenced_names, try_compile_local
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
+from aurora_mysql.sql.routines.value_rules import locking_subqueries, refusing_bad_values
 from aurora_mysql.sql.routines.variable_binding import bind_variables
 from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
 from aurora_mysql.sql.type_rules.result_coercion import (
@@ -219,18 +220,26 @@ async def query_value(
     target: ColumnType | None = None,
 ) -> Value:
     """Run a scalar query for a destination of type `target`. Return None if there is no row."""
-    result = await run_inner(ctx, statement, tx)
-    assert isinstance(result, ResultSet)
-    rows = await fetch_rows(result, 2)
+    # A condition has no target, and is strict only within a strict write.
+    is_checked = target is not None or (
+        ctx.is_in_substatement and ctx.diagnostics is not None and ctx.diagnostics.strict
+    )
+    with locking_subqueries(ctx), refusing_bad_values(ctx) if is_checked else nullcontext():
+        result = await run_inner(ctx, statement, tx)
+        assert isinstance(result, ResultSet)
+        rows = await fetch_rows(result, 2)
     value = _convert_row(rows[0][:1], result.columns[:1], [target])[0] if rows else None
     return int(value) if isinstance(value, bool) else value
 
 
-async def query_values(statement: Statement, run_inner: RunInner, ctx: SessionContext) -> list[Value]:
+async def query_values(
+    statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None
+) -> list[Value]:
     """Run a query without FROM and return its values, each converted as in :func:`query_value`."""
-    result = await run_inner(ctx, statement, None)
-    assert isinstance(result, ResultSet)
-    rows, nulls = await fetch_rows(result, 2), [None] * len(result.columns)
+    with locking_subqueries(ctx):
+        result = await run_inner(ctx, statement, tx)
+        assert isinstance(result, ResultSet)
+        rows, nulls = await fetch_rows(result, 2), [None] * len(result.columns)
     values = _convert_row(rows[0], result.columns, nulls) if rows else nulls
     return [int(value) if isinstance(value, bool) else value for value in values]
 

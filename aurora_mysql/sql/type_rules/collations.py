@@ -58,6 +58,8 @@ def combine_collations(operands: Sequence[Typed], connection: str) -> tuple[str,
         t = text_if_json(e.type)
         current = ((t.collation if t.kind == "string" else None) or connection, coercibility_of(e))
         combined = current if combined is None else merge_collations(combined, current)
+    if combined is not None and combined[1] == NONE and all(e.type.coercible for e in operands):
+        return operands[0].type.collation or connection, COERCIBLE  # MySQL reports a conflict.
     return combined or (connection, COERCIBLE)
 
 

@@ -13,7 +13,7 @@ from aurora_mysql.catalog.values.text_format import format_time
 from aurora_mysql.catalog.values.wide_decimal import MAX_COMPUTED_DIGITS
 from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME, DateRules
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.result import CollatedText, Value
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.numbers import wide
 from aurora_mysql.sql.type_rules.types import SqlType
@@ -141,6 +141,10 @@ def value_type(value: Any) -> types.SqlType:
         return types.DATE
     if isinstance(value, dt.timedelta):
         return types.time(6 if value.microseconds else 0)
+    if isinstance(value, CollatedText):
+        if "_" not in value.collation:
+            return SqlType("string", literal_charset=value.collation)
+        return SqlType("string", collation=value.collation, coercible=True, irregular=True)
     return types.STRING
 
 

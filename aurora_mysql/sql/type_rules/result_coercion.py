@@ -18,7 +18,7 @@ from aurora_mysql.catalog.values.text_format import format_datetime, format_fitt
 from aurora_mysql.catalog.values.wide_decimal import SCALE, strip_padding
 from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.engine.keys import INTEGER_TYPES
-from aurora_mysql.sql.result import ResultColumn, Value
+from aurora_mysql.sql.result import ResultColumn, Value, add_collation
 from aurora_mysql.sql.result_types import ENUM, ZEROFILL
 from aurora_mysql.sql.type_rules.types import from_column_type
 from aurora_mysql.sql.udf.numeric import my_fstr
@@ -85,7 +85,9 @@ def without_json_tags(row: Sequence[Value], columns: Sequence[ResultColumn]) -> 
 def to_user_variables(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
     """Return a result row as user variables hold it. They have no type that would give a wide decimal its scale."""
     return [
-        strip_padding(value, column.decimals) if isinstance(value, Decimal) else value
+        strip_padding(value, column.decimals)
+        if isinstance(value, Decimal)
+        else add_collation(value, column.source_collation)
         for value, column in zip(without_json_tags(row, columns), columns, strict=False)
     ]
 

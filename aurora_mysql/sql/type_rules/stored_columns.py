@@ -31,12 +31,12 @@ _ZERO_VALUES = {
 
 def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: bool) -> ColumnType:
     """Return the column type for the values of `e`. `connection` is the collation of its literals."""
+    if (variable := _find_variable_type(e, t, connection)) is not None:
+        return variable
     if t.kind == "null":
         return ColumnType("binary", 0)
     if t.kind in ("int", "uint", "bool"):
         return _choose_integer_type(e, t, is_view=is_view)
-    if e.operation == "parameter" and t.temporal:
-        return ColumnType("longtext", charset="latin1", collation="latin1_swedish_ci")
     if (kept := t.declared or _find_common_type(e, t)) is not None:
         return kept
     if t.kind in ("string", "binary"):
@@ -45,6 +45,29 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
     if t.kind == "decimal" and ((precision := Lengths().precision(e)) <= types.MAX_DIGITS or is_view):
         return ColumnType("decimal", precision, t.decimals)
     return types.result_type(t)
+
+
+def _find_variable_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnType | None:
+    """Return the type for a user variable or a program's variable, unless the rules for expressions apply."""
+    if e.operation == "of_column" and (declared := t.declared) is not None:
+        if declared.name in INTEGER_TYPES:
+            return ColumnType("bigint" if declared.name in ("int", "bigint") else "int", unsigned=declared.unsigned)
+        is_string = t.kind in ("string", "binary") and not t.is_geometry
+        return _choose_string_type(TrimmedItem("column", t), t, connection) if is_string else declared
+    operations = {one.operation for one in (e.args if e.operation == "union" else (e,))}
+    if not operations & {"parameter", "unset_variable"}:
+        return None
+    if t.kind == "string" or operations == {"unset_variable"}:
+        collation = t.collation or CHARSETS[t.literal_charset or "utf8mb4"].default_collation
+        is_long = "parameter" in operations or Lengths().chars(e) > TEXT_BYTES["text"] // 4
+        return ColumnType("longtext" if is_long else "text", charset=collation.partition("_")[0], collation=collation)
+    if e.operation == "union":
+        return None
+    if t.temporal:
+        return ColumnType("longtext", charset="latin1", collation="latin1_swedish_ci")
+    if t.kind == "decimal" and t.precision - t.scale <= 35:
+        return ColumnType("decimal", 65, 30)
+    return ColumnType("longblob") if t.kind in ("null", "binary") else None
 
 
 def _find_common_type(e: TrimmedItem, t: SqlType) -> ColumnType | None:

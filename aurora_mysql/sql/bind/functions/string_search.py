@@ -199,7 +199,9 @@ def _bind_collation_name(binder: Binder, e: FunctionCall) -> None:
 @binds_call("coercibility")
 def _bind_coercibility(binder: Binder, e: FunctionCall) -> None:
     value = e.args[0]
-    if value.type.kind == "null":
+    if value.operation in ("parameter", "unset_variable", "propertyeq"):
+        level = IMPLICIT
+    elif value.type.kind == "null":
         level = 6
     elif value.type.kind == "json" or (value.type.kind == "binary" and value.origin is not None):
         level = IMPLICIT

@@ -93,7 +93,9 @@ def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> BoundExpr:
         return e
     charset = (e.type.kind == "string" and e.type.charset) or binder.context.settings.character_set_connection
     if e.type.textual and charset not in (collation.charset, "binary"):
-        raise mysql_error(1253, collation.name, charset)
+        if not e.type.coercible and e.operation != "parameter":
+            raise mysql_error(1253, collation.name, charset)
+        binder.context.warn_extension(mysql_error(1253, collation.name, charset))
     result = BoundExpr("collate", derive_collated_type(e, collation.name), (e,), explicit=True)
     return binder.add_row_form(result, lambda _, one: conversions.to_text(one.values[0]))
 
@@ -123,7 +125,9 @@ def _bind_variable(index: int, declared: ColumnType) -> BoundExpr:
 
 def _make_declared_value(context: BindContext, e: BoundExpr) -> Expr:
     (value,), t = e.values, e.type
-    require(t.temporal or (t.kind == value.type.kind and t.kind in ("int", "string")))
+    if t.kind == "uint" and value.type.integral:
+        return Relabel(t, (value,))
+    require(t.temporal or (t.kind == value.type.kind and t.kind in ("int", "string", "double")))
     return dates.convert(context, t, value) if t.temporal else value
 
 

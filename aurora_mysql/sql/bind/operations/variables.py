@@ -26,7 +26,7 @@ from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
-from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.result import Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
@@ -88,7 +88,10 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundE
     value = plan_ctx.ctx.user_variables.get(name)
     binder.context.cacheable &= name in plan_ctx.typed_variables and name not in plan_ctx.assigned_variables
     if name not in plan_ctx.assigned_variables:
-        return _bind_variable(binder, node.key, value, lambda ctx, tx: ctx.user_variables.get(name))
+        if value is None:
+            operation = node.key if name in plan_ctx.ctx.user_variables else "unset_variable"
+            return replace(bind_constant(types.NULL, None), operation=operation)
+        return _bind_variable(binder, node.key, value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
     t = value_type(value)
     text_type = t if t.kind == "binary" else types.STRING
     e: BoundExpr = bind_session_value(node.key, partial(_read, name, text_type), text_type, is_long=True)
@@ -143,6 +146,7 @@ def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:
     stored = strip_tags(value) if t.kind == "json" and isinstance(value, str) else value
     if t.kind == "wide" and isinstance(value, Decimal):
         stored = strip_padding(value, t.scale)
+    stored = add_collation(stored, t.collation or t.literal_charset)
     run.ctx.user_variables[name] = str(stored) if isinstance(stored, ZeroDate) else stored
     return value
 

@@ -11,7 +11,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.variables.log_variables import try_normalize_audit_events
 from aurora_mysql.sql.context.variables.tls_policy import OFFERED, try_normalize_tls_list
 from aurora_mysql.sql.context.variables.variable_definitions import Variable
-from aurora_mysql.sql.parse.tokens.sql_mode import parse_sql_mode
+from aurora_mysql.sql.parse.tokens.sql_mode import decode_sql_mode, parse_sql_mode
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.locales import find_locale
 from aurora_mysql.sql.udf.temporal import zone
@@ -105,9 +105,7 @@ def _choice(name: str, choices: tuple[str, ...], value: Value) -> str:
 
 
 def _sql_mode(value: Value) -> str:
-    if isinstance(value, int) and value:
-        raise mysql_error(1231, "sql_mode", value)
-    return "" if isinstance(value, int) else str(parse_sql_mode(str(value)))
+    return str(decode_sql_mode(value) if isinstance(value, int) else parse_sql_mode(str(value)))
 
 
 def _locale(name: str, value: Value) -> str:

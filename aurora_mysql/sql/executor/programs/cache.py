@@ -90,7 +90,7 @@ class ProgramCache:
         key = (
             program, ctx.database, ctx.settings, ctx.user.user, ctx.user.host, ctx.roles, tuple(ctx.programs),
             frozenset(ctx.busy_tables), frozenset(ctx.temporary.tables), uses_tables, engine.is_writer,
-            engine.irregular_values.version, charsets in self._formats and charsets,
+            engine.irregular_values.version, charsets in self._formats and charsets, ctx.locks_value_reads,
         )  # fmt: skip
         if (compiled := self._programs.get(key)) is None:
             self._planning.memory.add(2 * ENTRY_BYTES + _INSTRUCTION_BYTES * len(program.flow.instructions))

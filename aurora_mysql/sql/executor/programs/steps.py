@@ -27,6 +27,7 @@ from aurora_mysql.sql.routines.flow import CursorUse, Declare, Task, Test
 from aurora_mysql.sql.routines.local_expressions import Name, referenced_names, try_parse_local
 from aurora_mysql.sql.routines.nodes import Assign, Return, Sql
 from aurora_mysql.sql.routines.program import routine_program
+from aurora_mysql.sql.routines.value_rules import locking_subqueries
 from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
 from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_compile_expression
@@ -105,7 +106,8 @@ class StepCompiler:
                 self.size_bytes += local.program.size_bytes
                 numbers = [one[0] if (one := operands[at]) else None for at in local.positions]
                 return StepPart(wrap_program(local.program), numbers, (None,) * len(numbers)), local.is_json
-        planned = await self._plan(variables.build_query(source, target))
+        with locking_subqueries(self._ctx):
+            planned = await self._plan(variables.build_query(source, target))
         return planned.part, target is not None and _list_documents(planned.columns, [target])[0]
 
     async def _compile_cursor_use(self, use: CursorUse) -> ProgramStep:

@@ -55,13 +55,20 @@ def parse_column(cur: TokenCursor, name: str, *, allow_position: bool = True) ->
 def parse_type(cur: TokenCursor) -> ColumnType:
     """Parse the type of a variable or parameter, including its character set."""
     spec = _parse_type_spec(cur, "")
+    is_text = spec.type.name in CHARACTER_TYPES
+    is_binary = is_text and cur.accept_word("BINARY")
     charset = spec.charset
     if cur.accept_word("CHARACTER", "SET") or cur.accept_any("CHARSET"):
         charset = parse_charset_name(cur)
+    elif is_text and (word := cur.accept_any("ASCII", "UNICODE")):
+        charset = "latin1" if word == "ASCII" else "ucs2"
+    is_binary = is_binary or (is_text and cur.accept_word("BINARY"))
     collation = parse_charset_name(cur) if cur.accept_word("COLLATE") else None
-    if spec.type.name not in CHARACTER_TYPES:
+    if not is_text:
         return spec.type
     resolved = get_charset(charset or "utf8mb4")
+    if is_binary and resolved.name != "binary":
+        collation = collation or f"{resolved.name}_bin"
     return replace(spec.type, charset=resolved.name, collation=collation or resolved.default_collation)
 
 

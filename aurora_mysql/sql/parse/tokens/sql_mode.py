@@ -49,6 +49,19 @@ _COMBINATIONS = {
 }  # fmt: skip
 
 
+#: MySQL's bit for each member, in the same order.
+_BITS = (0, 1, 2, 3, 5, 6, 7, *range(18, 33))
+_UNUSED_BIT = 4
+
+
+def decode_sql_mode(number: int) -> SqlMode:
+    """Return the modes of a numeric value. Raises 1231 for an unknown bit."""
+    if number & ~sum(1 << bit for bit in (*_BITS, _UNUSED_BIT)):
+        raise mysql_error(1231, "sql_mode", number)
+    names = zip(SqlMode.__members__, _BITS, strict=True)
+    return parse_sql_mode(",".join(name for name, bit in names if number >> bit & 1))
+
+
 @lru_cache(maxsize=64)
 def parse_sql_mode(text: str) -> SqlMode:
     """Parse a comma-separated list of modes, adding those that ANSI and TRADITIONAL imply.

@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.log_variables import GENERAL, LOG_NAMES, SLOW
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.statements.admin.action import ActionPlan
-from aurora_mysql.sql.statements.admin.set_statement import evaluate
+from aurora_mysql.sql.statements.admin.set_statement import DoPlan, evaluate
 from aurora_mysql.sql.statements.transactions import statements, table_locks
 from aurora_mysql.sql.udf.numeric import leading_number
 
@@ -133,11 +133,7 @@ def plan_do(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     text = cur.rest().rstrip("; ")
     if not text:
         raise cur.syntax_error()
-
-    async def run(ctx: SessionContext) -> None:
-        await evaluate(text, plan_ctx.services, ctx)
-
-    return ActionPlan(run)
+    return DoPlan(plan_ctx.services, text)
 
 
 def plan_use(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

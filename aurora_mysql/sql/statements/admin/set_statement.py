@@ -18,10 +18,11 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.system_variables import RDS_SETTING_PREFIX
 from aurora_mysql.sql.context.variable_rules import is_in_transaction
 from aurora_mysql.sql.context.variables.variable_definitions import ALWAYS_PERSISTED, RESTRICTED, SERVER_MODES
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.text_patterns import LONGEST_CHARS
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import STORED_VALUE, Statement, query_for_value, split
-from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value
+from aurora_mysql.sql.result import Ok, Result, ResultColumn, Value, drop_collation
 from aurora_mysql.sql.routines.variables import query_values
 from aurora_mysql.sql.statements.admin.accounts import raise_or_warn
 from aurora_mysql.sql.statements.admin.action import ActionPlan
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
 
 _SUBQUERY = re.compile(r"\(\s*(?:SELECT|WITH)\b", re.IGNORECASE)
+_QUOTED_NAME = re.compile(r"`([^`]*)`")
+_MAX_NAME_CHARS = 64
 _SCOPES = {"GLOBAL": "global", "SESSION": "session", "LOCAL": "session"}
 _SCOPES |= {"PERSIST": "persist", "PERSIST_ONLY": "persist_only"}
 #: With ``@@`` and no scope, these apply only to the next transaction.
@@ -74,9 +77,10 @@ class SetPlan:
         """Evaluate and check all values, then assign them from left to right. The steps that can fail come first."""
         services = self._services
         pairs: list[tuple[_Assignment, Any]] = []
-        computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], services, ctx))
+        computed = iter(await _evaluate_all([item.text for item in self._settings if item.text], services, ctx, tx))
         for setting in self._settings:
             value = next(computed) if setting.text else setting.get_constant(params)
+            value = value if setting.kind == "user" else drop_collation(value)
             pairs.append((setting, "NULL" if value is None and setting.text and setting.kind != "user" else value))
         checked = self._check_all(ctx, pairs)
         await self._store(ctx, checked)
@@ -139,6 +143,8 @@ class SetPlan:
     def _assign(self, ctx: SessionContext, setting: _Assignment, value: Any) -> None:
         variables = self._services.variables
         if setting.kind == "user":
+            if len(setting.name) > _MAX_NAME_CHARS or setting.name.endswith(" "):
+                ctx.warn("Warning", *extension(3061, "This name of a user variable"))
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
             ctx.set_names(*_resolve_names(setting.name, value))
@@ -150,6 +156,20 @@ class SetPlan:
             ctx.next_read_only = variables.validate(setting.name, value, ctx, "session")
         elif setting.kind != "persist_only":
             variables.set(setting.name, value, ctx, "session" if setting.kind == "session" else "global")
+
+
+class DoPlan:
+    """The plan of DO, which evaluates its expressions as SET does."""
+
+    columns: list[ResultColumn] | None = None
+    writes = is_ddl = needs_transaction = cacheable = False
+
+    def __init__(self, services: InstanceServices, text: str) -> None:
+        self._services, self._text = services, text
+
+    async def run(self, ctx: SessionContext, tx: Transaction | None, params: Sequence[Value]) -> Result:
+        await _evaluate(self._text, self._services, ctx, tx)
+        return Ok()
 
 
 def plan_set(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
@@ -176,6 +196,8 @@ def _make_assignment(kind: str, name: str, text: str, params: list[Value]) -> _A
     """Build an assignment. For a system variable, a bare word (ON, utf8mb4, NULL) is not evaluated."""
     if kind != "user" and text.replace("_", "").replace("-", "").isalnum() and not text.lstrip("-")[0].isdigit():
         return _Assignment(kind, name, None if text.upper() == "DEFAULT" else text)
+    if kind != "user" and (quoted := _QUOTED_NAME.fullmatch(text)):
+        return _Assignment(kind, name, quoted[1])
     literal = _parse_literal(text)
     if literal is None:
         return _Assignment(kind, name, text=text)
@@ -288,20 +310,24 @@ def plan_reset_persist(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     return ActionPlan(run)
 
 
-async def _evaluate_all(texts: Sequence[str], services: InstanceServices, ctx: SessionContext) -> list[Any]:
+async def _evaluate_all(
+    texts: Sequence[str], services: InstanceServices, ctx: SessionContext, tx: Transaction | None
+) -> list[Any]:
     """Return the values of expressions. If several have subqueries, one query computes all from one snapshot."""
     with_subqueries = sum(_SUBQUERY.search(text) is not None for text in texts)
     # Assignments within expressions rely on being evaluated one after the other.
     if with_subqueries < 2 or any(":=" in text for text in texts):
-        return [await evaluate(text, services, ctx) for text in texts]
-    return await _fetch_values(await _query_for(f"\nAS {STORED_VALUE}, ".join(texts), ctx), services, ctx)
+        return [await _evaluate(text, services, ctx, tx) for text in texts]
+    return await _fetch_values(await _query_for(f"\nAS {STORED_VALUE}, ".join(texts), ctx), services, ctx, tx)
 
 
-async def _fetch_values(query: Statement, services: InstanceServices, ctx: SessionContext) -> list[Any]:
+async def _fetch_values(
+    query: Statement, services: InstanceServices, ctx: SessionContext, tx: Transaction | None
+) -> list[Any]:
     assert services.run_inner is not None
     wire_format, ctx.wire_format = ctx.wire_format, ""
     try:
-        return await query_values(query, services.run_inner, ctx)
+        return await query_values(query, services.run_inner, ctx, tx if ctx.is_in_substatement else None)
     finally:
         ctx.wire_format = wire_format
 
@@ -315,7 +341,11 @@ async def _query_for(text: str, ctx: SessionContext) -> Statement:
 async def evaluate(text: str, services: InstanceServices, ctx: SessionContext) -> Any:
     """Evaluate a scalar expression as ``SELECT <text>``, with the session's privileges. It runs in the session's
     transaction or in one that is committed, because stored functions may write."""
+    return drop_collation(await _evaluate(text, services, ctx, None))
+
+
+async def _evaluate(text: str, services: InstanceServices, ctx: SessionContext, tx: Transaction | None) -> Value:
     query = await _query_for(text, ctx)
     if len(query.tokens) == 4 and 1 in query.literals:
         return query.literals[1][1]
-    return (await _fetch_values(query, services, ctx))[0]
+    return (await _fetch_values(query, services, ctx, tx))[0]

@@ -16,6 +16,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.rows.temporary_tables import TemporaryRows, next_temporary_id
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_batches
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
 from aurora_mysql.sql.access import privileges
@@ -36,6 +37,7 @@ from aurora_mysql.sql.statements.dml.insert import InsertPlan, read_query
 from aurora_mysql.sql.statements.row_writer.row_inserter import RowInserter
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
 from aurora_mysql.sql.statements.select.planner import plan_select
+from aurora_mysql.sql.statements.transactions.statements import abort, isolation_of
 from aurora_mysql.sql.type_rules.nullability import is_present_without_strict_mode
 from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 
@@ -78,17 +80,27 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
     engine, ctx = run.engine, run.ctx
     plan_ctx = run.make_context(ctx.overlay_temporary_tables(engine.catalog), statement.text)
     plan_ctx.params = shape.params
+    isolation = isolation_of(run.services, ctx) if ctx.transaction is None else ctx.transaction.isolation
+    # PostgreSQL locks no source. In a function or trigger, the query could wait for its own caller's locks.
+    may_lock = engine.is_writer and ctx.postponed_keys is None and not ctx.is_in_substatement
+    locks = may_lock and isolation in ("REPEATABLE-READ", "SERIALIZABLE")
     with privileges.check_after_planning(engine.catalog, ctx, plan_ctx.needs):
         tables = plan_materialized_subqueries(tree, plan_ctx, plan_select)
         outputs = describe_query(tree.copy(), plan_ctx)
         # Force DuckDB, so that a large result arrives in a spool.
-        plan = through_duckdb(plan_select(tree, plan_ctx))
+        plan = through_duckdb(plan_select(tree, plan_ctx, for_write=locks))
         if tables:
             plan = MaterializingPlan(tables, plan)
-    transaction = engine.begin(ctx, isolation="READ-COMMITTED", autocommit=ctx.transaction is None)
+    transaction = engine.begin(
+        ctx, isolation=isolation if locks else "READ-COMMITTED", autocommit=ctx.transaction is None
+    )
     diagnostics(ctx).strict = is_strict
     try:
         rows = await read_query(plan, ctx, ctx.transaction or transaction, shape.params)
+    except MySQLError as error:
+        if error.errno == 1213 and ctx.transaction is not None and not ctx.is_in_substatement:
+            await abort(run.services, ctx, error)
+        raise
     finally:
         diagnostics(ctx).strict = False
         await transaction.rollback()

@@ -25,6 +25,7 @@ from aurora_mysql.sql.parse.bare_calls import mark_view_text
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.grammar.statements import check_text
 from aurora_mysql.sql.parse.parser import parse_one_mysql
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, tokenize
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, ok_with_note
@@ -103,6 +104,8 @@ def parse_definer(cur: TokenCursor, plan_ctx: PlanContext) -> str:
         host = str(token.value)
     elif cur.accept_op("@"):
         host = cur.accept_string() or cur.expect_ident()
+    if len(user) > 32 or len(host) > 255:
+        plan_ctx.ctx.warn("Warning", *extension(1470, "A definer whose name no account can have"))
     definer = f"{user}@{host}"
     require_definer_privilege(plan_ctx, definer)
     return definer

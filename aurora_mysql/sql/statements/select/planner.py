@@ -24,6 +24,7 @@ from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.literal_variants import LiteralVariants
 from aurora_mysql.sql.run.row_query import RowQuery
 from aurora_mysql.sql.statements.select.locking import (
+    IS_INSERT_VALUE,
     LockClause,
     choose_lock_rules,
     find_rows_to_lock,
@@ -70,6 +71,8 @@ def plan_select(ast: exp.Expression, plan_ctx: PlanContext, *, for_write: bool =
 def _find_lock_rules(
     ast: exp.Expression, clause: LockClause | None, plan_ctx: PlanContext, *, for_write: bool
 ) -> LockRules | None:
+    if plan_ctx.stores_values and plan_ctx.ctx.locks_value_reads and plan_ctx.engine.is_writer and not for_write:
+        ast.meta[IS_INSERT_VALUE] = for_write = True  # InnoDB locks for SET, DO and IF as for an INSERT's values.
     # In the programs that a write runs, InnoDB locks for SET, IF and RETURN, but not for SELECT ... INTO or cursors.
     locks_all = (
         for_write

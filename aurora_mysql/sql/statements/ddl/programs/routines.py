@@ -15,13 +15,22 @@ from aurora_mysql.sql.context.plan import Plan, PlanContext
 from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.ddl.printer import type_text
+from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.routines.program import remaining_body, routine_program, trigger_program
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
 from aurora_mysql.sql.statements.admin.grants import merge_grant
-from aurora_mysql.sql.statements.ddl.plan import DdlPlan, DdlRun, capture_creation, ok_with_note, raise_or_note
+from aurora_mysql.sql.statements.ddl.plan import (
+    SYSTEM_SCHEMAS,
+    DdlPlan,
+    DdlRun,
+    capture_creation,
+    ok_with_note,
+    raise_or_note,
+)
+from aurora_mysql.sql.statements.ddl.programs.body_warnings import warn_about_program
 from aurora_mysql.sql.statements.ddl.programs.events import plan_event
 from aurora_mysql.sql.statements.ddl.table_builder import check_identifier
 from aurora_mysql.sql.statements.ddl.views import get_current_definer, parse_definer
@@ -114,7 +123,7 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
             creation = capture_creation(run, definer, schema)
             routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
             try:
-                routine_program(routine, is_new=True)
+                warn_about_program(run, routine_program(routine, is_new=True), kind)
             except MySQLError as error:
                 raise mysql_error(1320, name) if error.errno == 1320 else error from None
             grants = _build_creator_grants(run, schema, kind, name)
@@ -181,7 +190,11 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
         schema = run.get_writable_schema(database or table_database).name
         if table_database and table_database != schema:
             raise mysql_error(1435)
-        if (schema, table_name) in run.engine.catalog.views or (schema, table_name) in run.ctx.temporary.tables:
+        if not database and schema != run.database:
+            run.ctx.warn("Warning", *extension(1435, "A trigger's name without the database of its table"))
+        if (schema, table_name) in run.engine.catalog.views:
+            raise mysql_error(1347, schema, table_name, "BASE TABLE")
+        if (schema, table_name) in run.ctx.temporary.tables:
             raise mysql_error(1361, table_name)
         async with run.lock_schema(schema, tables=[(schema, table_name)]):
             return await create_locked(run, schema)
@@ -198,7 +211,7 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
             raise mysql_error(3011, other)
         index = len(same) if not other else names.index(other) + (order == "FOLLOWS")
         trigger = Trigger(schema, name, table.name, timing, event, body, 1, capture_creation(run, definer, schema))
-        trigger_program(trigger, is_new=True)
+        warn_about_program(run, trigger_program(trigger, is_new=True), timing)
         check_row_references(trigger, table)
         ordered = [*same[:index], trigger, *same[index:]]
         delta = {(t.database, t.name): dataclasses.replace(t, position=n) for n, t in enumerate(ordered, start=1)}
@@ -245,6 +258,8 @@ def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exist
         key = (run.resolve_schema(database), name)
         async with run.lock_schema(tables=tables):
             trigger = run.engine.catalog.triggers.get(key)
+            if trigger is None and not if_exists and key[0] not in {*run.catalog.databases, *SYSTEM_SCHEMAS}:
+                raise mysql_error(1049, key[0])
             if trigger is None:
                 return raise_or_note(run, 1360, lenient=if_exists)
             if (trigger.database, trigger.table) not in tables:

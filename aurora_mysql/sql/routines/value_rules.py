@@ -1,0 +1,63 @@
+"""Applies MySQL's locks and strict mode to the expressions of SET, DO and stored programs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import pairwise
+
+from aurora_mysql.errors import ERRORS, MySQLError
+from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
+from aurora_mysql.sql.parse.tokens.keywords import word_set
+from aurora_mysql.sql.parse.tokens.statement import Statement
+
+#: The warnings about an expression's value that strict mode turns into errors.
+_STRICT_WARNINGS = frozenset((1260, 1292, 1365, 1411, 1441, 3020))
+_DIVISIONS = word_set("/ % DIV MOD")
+_AGGREGATES = word_set("COUNT SUM AVG MIN MAX GROUP_CONCAT OVER")
+
+
+@contextmanager
+def locking_subqueries(ctx: SessionContext) -> Iterator[None]:
+    """Make an expression lock what it reads. In a function or trigger, the calling statement decides that."""
+    before = ctx.locks_value_reads
+    ctx.locks_value_reads = before or not ctx.is_in_substatement
+    try:
+        yield
+    finally:
+        ctx.locks_value_reads = before
+
+
+@contextmanager
+def refusing_bad_values(ctx: SessionContext) -> Iterator[None]:
+    """In strict mode, raise the first warning about the value that the block computes."""
+    del ctx.warnings[MAX_WARNINGS - 1 :]
+    count = len(ctx.warnings)
+    yield
+    for warning in ctx.warnings[count:]:
+        _raise_if_strict(ctx, warning)
+
+
+def check_selected_values(ctx: SessionContext, query: Statement) -> None:
+    """In strict mode, raise a warning of SELECT ... INTO that only its select list can have caused.
+
+    MySQL doesn't fail for a warning from a condition or an aggregate.
+    """
+    words = [token.upper() for token in query.tokens] if ctx.warnings else []
+    clauses = set(words[words.index("FROM") :] if "FROM" in words else ())
+    if any(word in _AGGREGATES and following == "(" for word, following in pairwise(words)):
+        return
+    for warning in list(ctx.warnings):
+        if warning.errno == 1365:
+            is_from_item = not clauses & _DIVISIONS
+        else:
+            may_compare = warning.errno == 1292 and not warning.message.startswith("Truncated incorrect INTEGER")
+            is_from_item = "(" not in clauses and not (may_compare and clauses & {"WHERE", "JOIN", "HAVING", "BY"})
+        if is_from_item:
+            _raise_if_strict(ctx, warning)
+
+
+def _raise_if_strict(ctx: SessionContext, warning: Warning_) -> None:
+    if ctx.settings.strict and warning.level == "Warning" and warning.errno in _STRICT_WARNINGS:
+        ctx.warnings.remove(warning)
+        raise MySQLError(warning.errno, ERRORS[warning.errno][0], warning.message)
