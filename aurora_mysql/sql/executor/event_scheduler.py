@@ -10,7 +10,7 @@ import asyncio
 import dataclasses
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.accounts import User
@@ -23,11 +23,13 @@ from aurora_mysql.sql.context.quarantine import encode_text, identify, refuse_if
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.event_history import load_history, record_progress
 from aurora_mysql.sql.executor.executor import Executor
+from aurora_mysql.sql.executor.sql_prepare import try_call_from_program
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.parse.tokens.statement import Statement
-from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.result import Ok, Result, ResultSet
 from aurora_mysql.sql.routines.invocation import Invocation
 from aurora_mysql.sql.routines.program import event_program, program_context
+from aurora_mysql.sql.routines.variables import Variables
 from aurora_mysql.sql.statements.ddl.programs.event_schedule import compute_next_execution, is_expired
 
 log = logging.getLogger(__name__)
@@ -55,6 +57,9 @@ class _RecordingRunner:
     def __init__(self, executor: Executor) -> None:
         self._executor, self.services = executor, executor.services
         self.compile_function, self.programs = executor.compile_function, executor.programs
+
+    def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
+        return try_call_from_program(self, statement, caller)
 
     async def __call__(self, ctx: SessionContext, statement: Statement, tx: Transaction | None) -> Result:
         running = self.services.statements.begin(ctx, "Event", statement.text)

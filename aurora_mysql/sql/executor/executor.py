@@ -147,10 +147,7 @@ class Executor(SessionOperations):
             raise map_duckdb_error(error) from None
 
     def try_call_dynamic(self, statement: Statement, caller: Variables) -> AsyncGenerator[ResultSet, None] | None:
-        is_call = (
-            statement.type == "EXECUTE" and caller.tx is None and sql_prepare.is_stored_call(caller.ctx, statement)
-        )
-        return sql_prepare.call_from_program(self, caller.ctx, statement) if is_call else None
+        return sql_prepare.try_call_from_program(self, statement, caller)
 
     def compile_function(self, node: Node, table: Table, ctx: SessionContext) -> RowFunction | None:
         compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx))

@@ -68,9 +68,14 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
     return source, split(" ".join(variables.get(index, token) for index, token in enumerate(bound.tokens)))[0]
 
 
-async def call_from_program(
-    runner: ProgramRunner, ctx: SessionContext, statement: Statement
-) -> AsyncGenerator[ResultSet, None]:
+def try_call_from_program(
+    runner: ProgramRunner, statement: Statement, caller: Variables
+) -> AsyncGenerator[ResultSet, None] | None:
+    is_call = statement.type == "EXECUTE" and caller.tx is None and is_stored_call(caller.ctx, statement)
+    return _call(runner, caller.ctx, statement) if is_call else None
+
+
+async def _call(runner: ProgramRunner, ctx: SessionContext, statement: Statement) -> AsyncGenerator[ResultSet, None]:
     """Run a procedure's EXECUTE of a CALL, whose arguments can't name local variables."""
     source, bound = bind_execute(ctx, statement)
     with use_database_of(source, runner.services.engine, ctx):

@@ -164,7 +164,7 @@ TABLE = (
     Kind("SHOW REPLICAS, SHOW SLAVE HOSTS", "replication.source_statements:plan_show_replicas"),
     Kind("PURGE BINARY LOGS, PURGE MASTER LOGS", "replication.source_statements:plan_purge"),
     # Features that this server lacks.
-    Kind("HELP", "admin.unsupported:plan_help", Trait.INSTANCE_READ),
+    Kind("HELP", "admin.unsupported:plan_help", Trait.INSTANCE_READ | Trait.REFUSED_BY_PROGRAMS),
     Kind("HANDLER", "admin.unsupported:refuse_handler", Trait.REFUSED_BY_PROGRAMS | _MAY_WRITE),
     Kind("SHUTDOWN", "admin.unsupported:plan_shutdown"),
     Kind("RESTART", "admin.unsupported:refuse_restart", Trait.NO_DIGEST, counter=UNKNOWN_COUNTER),

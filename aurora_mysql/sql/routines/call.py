@@ -8,7 +8,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.accounts import routine_level
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.stored_programs import Routine
-from aurora_mysql.errors import mysql_error
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, require_definer_execute
 from aurora_mysql.sql.context.session import SessionContext
@@ -21,6 +21,7 @@ from aurora_mysql.sql.routines.sys_schema import find_routine
 #: The tokens of recent valid calls, with the kinds of their literals. Checking takes longer than most procedures.
 _valid_shapes: set[tuple[object, ...]] = set()
 _MAX_SHAPES, _MAX_SHAPE_CHARS = 256, 1024
+_MAX_NAME_CHARS = 64
 
 
 class Argument(NamedTuple):
@@ -93,12 +94,20 @@ def resolve_call(statement: Statement, ctx: SessionContext, catalog: Catalog) ->
         require_definer_execute(required, routine)
     privileges.check_required(catalog, ctx, required.collect())
     if routine is None:
-        raise mysql_error(1305, "PROCEDURE", f"{database}.{name}")
+        raise missing_routine_error("PROCEDURE", database, name)
     program = routine_program(routine)
     arguments = [_read_argument(statement, span) for span in _argument_ranges(statement)]
     if len(arguments) != len(program.parameters):
         raise mysql_error(1318, "PROCEDURE", f"{database}.{name}", len(program.parameters), len(arguments))
     return routine, arguments
+
+
+def missing_routine_error(kind: str, database: str, name: str) -> MySQLError:
+    if len(database) > _MAX_NAME_CHARS:
+        return mysql_error(1102, database[:100])
+    if len(name) > _MAX_NAME_CHARS:
+        return mysql_error(1059, name[:100])
+    return mysql_error(1305, kind, f"{database}.{name}" if database else name)
 
 
 def _read_argument(statement: Statement, span: range) -> Argument:

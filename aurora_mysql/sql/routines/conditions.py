@@ -6,8 +6,11 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import RaisedCondition
 from aurora_mysql.errors import ERRORS, MySQLError, mysql_error
 from aurora_mysql.sql.context.session import MAX_WARNINGS, SessionContext, Warning_
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.routines.nodes import Diagnostics, Signal
 from aurora_mysql.sql.routines.variables import Variables
+from aurora_mysql.sql.type_rules.literals import format_variable
+from aurora_mysql.sql.udf.numeric import leading_number
 
 _UNHANDLED = {"01": (1642, "warning"), "02": (1643, "not found")}
 
@@ -51,13 +54,19 @@ async def build_signal(node: Signal, variables: Variables) -> RaisedCondition:
     assert current is not None
     for name, source in node.items.items():
         value = await variables.evaluate(source)
+        if value is None and not current.sqlstate.startswith("01"):
+            raise mysql_error(1231, name, "NULL")
         if name == "MESSAGE_TEXT":
-            current = current._replace(message=str(value))
+            current = current._replace(message="NULL" if value is None else format_variable(value))
         elif name == "MYSQL_ERRNO":
-            if value is None or not 0 < int(value) < 1 << 16:
+            if not 1 <= (number := _to_number(value)) < 1 << 16:
                 raise mysql_error(1231, name, "NULL" if value is None else value)
-            current = current._replace(errno=int(value))
+            current = current._replace(errno=int(number))
     return current
+
+
+def _to_number(value: Value) -> float:
+    return int.from_bytes(value) if isinstance(value, bytes) else leading_number(str(value or 0))[0]
 
 
 def report_unhandled(condition: RaisedCondition, ctx: SessionContext) -> None:
@@ -76,10 +85,10 @@ async def read_diagnostics(node: Diagnostics, variables: Variables) -> None:
         for target, item in node.items:
             variables.assign(target, information.get(item))
         return
-    number = int(await variables.evaluate(node.number) or 0)
+    number = _to_number(await variables.evaluate(node.number))
     if not 1 <= number <= len(warnings):
         raise mysql_error(1758)
-    condition, handled = to_condition(warnings[number - 1]), _get_handled(variables)
+    condition, handled = to_condition(warnings[int(number) - 1]), _get_handled(variables)
     values = {
         "MYSQL_ERRNO": condition.errno,
         "MESSAGE_TEXT": condition.message,

@@ -157,7 +157,10 @@ class Invocation(Variables):
             await conditions.read_diagnostics(task, self)
         elif isinstance(task, Fail):
             raise mysql_error(task.errno)
-        self._proceed(self.ctx.warnings[warning_count:] if isinstance(task, Assign | CursorUse) else ())
+        raised = self.ctx.warnings[warning_count:]
+        if raised and isinstance(task, Assign | Declare) and self.frame.handled is None:
+            del self.ctx.warnings[:warning_count]
+        self._proceed(raised if isinstance(task, Assign | CursorUse) else ())
 
     async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet, None]:
         """Run a statement. A query that `is_typed` uses its step's plan, so its columns are the same as in the core."""

@@ -8,6 +8,8 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.grammar.statements import check_expression, check_setting, check_text
 from aurora_mysql.sql.parse.mode_rewrite import ansi_to_backticks
+from aurora_mysql.sql.parse.portability.extensions import extension
+from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, PREPARABLE, QUERY_TYPES
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, split
@@ -51,14 +53,14 @@ def _cursor(source: str, *, is_new: bool, ansi_quotes: bool = False) -> TokenCur
 
 
 def parse_parameters(source: str, kind: str, *, is_new: bool = False) -> list[Parameter]:
-    """Parse a routine's parameter list, without its parentheses. Raises 1064, 1331."""
+    """Parse a routine's parameter list, without its parentheses. Raises 1064, 1330."""
     cur = _cursor(source, is_new=is_new)
     parameters: list[Parameter] = []
     while not cur.at_end:
         mode = (cur.accept_any("IN", "OUT", "INOUT") or "IN") if kind == "PROCEDURE" else "IN"
         name = cur.expect_ident().lower()
         if any(p.name == name for p in parameters):
-            raise mysql_error(1331, name)
+            raise mysql_error(1330, name)
         parameters.append(Parameter(name, parse_type(cur), mode))
         if not cur.accept_op(","):
             cur.expect_end()
@@ -89,6 +91,8 @@ class BodyParser:
         self._cursors: list[set[str]] = []
         self._conditions: list[dict[str, Condition]] = []
         self.has_return = False
+        #: The forms that run here, although MySQL refuses them.
+        self.extensions: list[FormWarning] = []
 
     def parse(self) -> Node:
         """Parse the body, which must extend to the end of the source.
@@ -157,7 +161,7 @@ class BodyParser:
         if token is not None and token.kind in ("word", "ident") and token.upper != "UNTIL":
             self.cur.next()
             if str(token.value).lower() != label:
-                raise mysql_error(1308, "END", token.value)
+                raise mysql_error(1310, token.value)
 
     def _block(self, label: str) -> Block:
         cur = self.cur
@@ -187,6 +191,8 @@ class BodyParser:
             exits = cur.next().upper == "EXIT"
             cur.expect_word("HANDLER", "FOR")
             conditions = cur.parse_list(lambda: self._condition(named=True))
+            if any(one in handler.conditions for handler in block.handlers for one in conditions):
+                self.extensions.append(extension(1413, "A second handler for a condition in one block"))
             outer, self._first_label = self._first_label, len(self._labels)
             block.handlers.append(Handler(exits, conditions, self._node()))
             self._first_label = outer
@@ -206,9 +212,11 @@ class BodyParser:
                 raise mysql_error(1338)
             if name in self._cursors[-1]:
                 raise mysql_error(1333, name)
-            statement, _ = self._statement()
+            statement, into = self._statement()
+            if into:
+                self.extensions.append(extension(1323, "INTO in a cursor"))
             if statement.type not in QUERY_TYPES:
-                raise mysql_error(1322)
+                raise mysql_error(1064, statement.text[:80], 1)
             self._cursors[-1].add(name)
             block.cursors.append(Cursor(name, statement))
             return
@@ -302,6 +310,8 @@ class BodyParser:
         label = self.cur.expect_ident().lower()
         if not any(label == enclosing and (leave or is_loop) for enclosing, is_loop in self._labels):
             raise mysql_error(1308, "LEAVE" if leave else "ITERATE", label)
+        if all(label != enclosing for enclosing, _ in self._labels[self._first_label :]):
+            self.extensions.append(extension(1308, "A jump out of a handler"))
         return Jump(leave, label)
 
     def _return(self) -> Return:
@@ -343,6 +353,8 @@ class BodyParser:
                 if name not in _CONDITION_ITEMS:
                     raise cur.syntax_error()
                 cur.expect_op("=")
+                if name in items:
+                    self.extensions.append(extension(1641, "A repeated item of a condition"))
                 items[name] = self._expression(",")
                 if not cur.accept_op(","):
                     break
@@ -468,7 +480,7 @@ class BodyParser:
         if self._kind == "EVENT" and is_event_definition(statement.tokens):
             raise mysql_error(1576)
         if self._kind in ("FUNCTION", "TRIGGER"):
-            check_nested_statement(statement)
+            check_nested_statement(statement, self._kind)
         into: list[str] = []
         if statement.type in QUERY_TYPES:
             statement, into = split_into(statement, self._resolve_local)

@@ -13,6 +13,7 @@ from aurora_mysql.errors import MySQLError, ProgramError, mysql_error
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.mode_rewrite import escape_backslashes
+from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode, parse_sql_mode
 from aurora_mysql.sql.routines.flow import Flow, Local
@@ -31,6 +32,7 @@ class Program:
     flow: Flow
     parameters: tuple[Parameter, ...] = ()
     returns: Parameter | None = None
+    extensions: Sequence[FormWarning] = ()
 
     @property
     def result(self) -> Local:
@@ -66,9 +68,15 @@ def _parse(
 ) -> Program:
     mode = parse_sql_mode(creation.sql_mode)
     source, ansi = escape_backslashes(source, mode), SqlMode.ANSI_QUOTES in mode
-    body = BodyParser(source, kind, [one.name for one in parameters], ansi_quotes=ansi, is_new=is_new).parse()
+    parser = BodyParser(source, kind, [one.name for one in parameters], ansi_quotes=ansi, is_new=is_new)
+    body = parser.parse()
     columns = [name for name in referenced_names(source, ansi) if name[0]] if kind == "TRIGGER" else []
-    return Program(Flow(body, [*parameters, returns] if returns else parameters, columns), tuple(parameters), returns)
+    return Program(
+        Flow(body, [*parameters, returns] if returns else parameters, columns),
+        tuple(parameters),
+        returns,
+        parser.extensions,
+    )
 
 
 def remaining_body(cur: TokenCursor) -> str:

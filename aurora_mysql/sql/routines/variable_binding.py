@@ -98,9 +98,7 @@ def bind_variables(statement: Statement, look_up: Lookup, *, has_rows: bool) -> 
         if declared.name in INTEGER_TYPES and is_limit_argument(tokens, index):
             value = (value or 0) % 2**64
         elif (declared.charset and is_collation_read(statement, index)) or (
-            _defines_column(span, declared, created)
-            and not isinstance(value, ZeroDate)
-            and not is_search_operand(statement, index)
+            _defines_column(span, declared, created) and not is_search_operand(statement, index)
         ):
             value, is_json = _format_fraction(value, declared), declared.name == "json"
             wrappers[index] = (["CAST", "("], ["AS", "JSON", ")"]) if is_json else ([call_for(declared), "("], [")"])

@@ -34,6 +34,7 @@ MINIMUMS = {
     "locking": (0.6, 14),
     "phantoms": (0.4, 0),
     "read_view_start": (0.6, 0),
+    "reads_of_values": (0.1, 0),
     "reads_of_writes": (0.55, 19),
     "savepoints": (0.45, 0),
     "skip_locked": (0.45, 0),

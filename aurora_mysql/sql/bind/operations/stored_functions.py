@@ -31,6 +31,7 @@ from aurora_mysql.sql.functions.column_coercion import needs_conversion
 from aurora_mysql.sql.functions.row_calls import Tables
 from aurora_mysql.sql.plan.dependencies import Dependencies
 from aurora_mysql.sql.result import Value
+from aurora_mysql.sql.routines.call import missing_routine_error
 from aurora_mysql.sql.routines.function import evaluate, is_pure
 from aurora_mysql.sql.routines.program import routine_program
 from aurora_mysql.sql.routines.sys_schema import find_routine
@@ -85,7 +86,7 @@ def bind_stored_call(binder: Binder, called: exp.Anonymous, scope: Scope, databa
             plan_ctx.require("EXECUTE", database, routine_level("FUNCTION", name))
     routine = find_routine(plan_ctx.catalog, database, "FUNCTION", name) if database else None
     if routine is None:
-        raise mysql_error(1305, "FUNCTION", f"{database}.{name}" if database else name)
+        raise missing_routine_error("FUNCTION", database, name)
     require_definer_execute(plan_ctx.needs, routine)
     full_name = f"{database}.{routine.name}"
     program = routine_program(routine)

@@ -50,3 +50,11 @@ SET time_zone = "+01:00";
 SET time_zone = "+02:00";
 SET sql_mode = "";
 SELECT 1 FROM DUAL WHERE @@time_zone = '+02:00' AND @@sql_mode = '';
+CREATE PROCEDURE undated(d DATE) CREATE TABLE blank SELECT d;
+CALL undated('0000-00-00');
+SELECT * FROM blank;
+-- each item: MYSQL_ERRNO = 0x1001 | MYSQL_ERRNO = 'many' | MESSAGE_TEXT = @never
+SIGNAL SQLSTATE '45000' SET {item};
+-- end
+CREATE PROCEDURE twice(n INT, n INT) DO 1;
+CREATE PROCEDURE mislabeled() one: BEGIN END two;

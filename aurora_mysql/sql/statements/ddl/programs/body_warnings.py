@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from aurora_mysql.engine.keys import INTEGER_TYPES
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.parse.tokens.statement import split
+from aurora_mysql.sql.routines.embedded_sql import find_definition_error
 from aurora_mysql.sql.routines.flow import Instruction
 from aurora_mysql.sql.routines.nodes import Assign, Return, Sql
 from aurora_mysql.sql.routines.program import Program
@@ -15,6 +16,8 @@ from aurora_mysql.sql.statements.ddl.plan import DdlRun
 
 def warn_about_program(run: DdlRun, program: Program, kind: str) -> None:
     """Add the warnings. `kind` is PROCEDURE, FUNCTION, or a trigger's timing."""
+    for warning in program.extensions:
+        run.ctx.warn("Warning", *warning)
     for instruction in program.flow.instructions:
         for error in _find_mistakes(run, instruction, kind):
             run.ctx.warn("Warning", error.errno, error.message)
@@ -34,6 +37,10 @@ def _find_mistakes(run: DdlRun, instruction: Instruction, kind: str) -> Iterator
         yield mysql_error(1362, "NEW", "after ")
     if isinstance(task, Sql) and statement.type == "CHECKSUM" and kind != "PROCEDURE":
         yield mysql_error(1415, "function" if kind == "FUNCTION" else "trigger")
+    if (nested := find_definition_error(statement)) is not None:
+        yield nested
+    if statement.type == "SET" and kind != "PROCEDURE" and {"autocommit", "@@autocommit"} & set(words[1:3]):
+        yield mysql_error(1445)
     for index, word in enumerate(words):
         if word.startswith("@@"):
             name = words[index + 2] if words[index + 1 : index + 2] == ["."] and words[index + 2 :] else word[2:]

@@ -18,6 +18,7 @@ from aurora_mysql.sql.parse.ddl.printer import type_text
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
 from aurora_mysql.sql.result import Ok, Result
+from aurora_mysql.sql.routines.call import missing_routine_error
 from aurora_mysql.sql.routines.program import remaining_body, routine_program, trigger_program
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
@@ -52,7 +53,7 @@ def plan_routine(text: str, plan_ctx: PlanContext) -> Plan:
         definer = parse_definer(cur, plan_ctx)
     kind = cur.accept_any("PROCEDURE", "FUNCTION", "TRIGGER", "EVENT")
     if kind is None:
-        raise unsupported(f"{operation} {cur.next().upper}")
+        raise unsupported("loadable functions") if cur.peek_word("AGGREGATE") else cur.syntax_error()
     if kind == "EVENT":
         return plan_event(cur, plan_ctx, operation, definer)
     if operation == "DROP":
@@ -117,7 +118,7 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
             return ok_with_note(run, 1304, kind, name)
         async with run.lock_schema(database):
             schema = run.get_writable_schema(database).name
-            key = (schema, kind, check_identifier(name).lower())
+            key = (schema, kind, check_identifier(name, 1458).lower())
             if key in run.engine.catalog.routines:
                 return raise_or_note(run, 1304, kind, name, lenient=if_not_exists)
             creation = capture_creation(run, definer, schema)
@@ -161,7 +162,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
             schema = run.get_writable_schema(database).name
             routine = run.engine.catalog.routine(schema, kind, name)
             if routine is None:
-                raise mysql_error(1305, kind, f"{schema}.{name}")
+                raise missing_routine_error(kind, schema, name)
             check_system_definer(run.engine.catalog, run.ctx, routine.creation.definer)
             creation = dataclasses.replace(routine.creation, changed_us=time.time_ns() // 1000)
             changed = dataclasses.replace(routine, **options, creation=creation)  # type: ignore[arg-type]
@@ -238,7 +239,9 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
         async with run.lock_schema():
             catalog = run.engine.catalog
             if key not in catalog.routines:
-                return raise_or_note(run, 1305, kind, f"{schema}.{name}", lenient=if_exists)
+                if not if_exists:
+                    raise missing_routine_error(kind, schema, name)
+                return ok_with_note(run, 1305, kind, f"{schema}.{name}")
             check_system_definer(catalog, run.ctx, catalog.routines[key].creation.definer)
             level = (schema, routine_level(kind, name))
             revoked = {k: None for k in catalog.grants if k[2:] == level}
