@@ -34,7 +34,7 @@ MINIMUMS = {
     "locking": (0.6, 14),
     "phantoms": (0.4, 0),
     "read_view_start": (0.6, 0),
-    "reads_of_values": (0.1, 0),
+    "reads_of_values": (0.65, 0),
     "reads_of_writes": (0.55, 19),
     "savepoints": (0.45, 0),
     "skip_locked": (0.45, 0),
@@ -45,7 +45,7 @@ MINIMUMS = {
 #: The other scripts run only with ``--exhaustive``.
 DEFAULT_SCRIPTS = {
     "event_loop": ("deadlocks", "deleted_rows", "gap_waiters", "gaps", "lock_queues", "locking", "savepoints"),
-    "worker": ("deadlocks", "lock_queues", "savepoints"),
+    "worker": ("deadlocks", "lock_queues", "reads_of_values", "savepoints"),
 }
 
 
