@@ -161,7 +161,8 @@ def inherit_collation(settings: SessionSettings, parts: Sequence[Typed], t: SqlT
     if level == COERCIBLE and not any(e.type.coercible for e in parts):
         return Operand(t)
     t = replace(t, collation=collation, coercible=level == COERCIBLE, conflict=level == NONE)
-    return Operand(t, explicit=level == EXPLICIT, is_system_constant=level == SYSCONST)
+    is_explicit = level == EXPLICIT and any(e.explicit and e.origin is None for e in parts)
+    return Operand(t, explicit=is_explicit, is_system_constant=level == SYSCONST)
 
 
 def derive_call_collation(

@@ -243,7 +243,7 @@ class Lengths:
             return self._chars_in(operands[0], t)
         if name in CHOICES or name in ("lag", "lead"):
             return max(self._chars_in(one, t) for one in (operands if name in CHOICES else operands[::2]))
-        if name == "propertyeq":
+        if name in ("propertyeq", "name_const"):
             return self._chars_in(operands[-1], t)
         rule = e.length_rule
         if isinstance(rule, int) and name != "sha2":

@@ -25,7 +25,7 @@ _MAX_INT_CHARS = 9
 _SYSTEM_STRINGS = frozenset(("uuid", "user", "current_user", "session_user", "system_user", "charset", "collation"))
 _ZERO_VALUES = {
     "date": "0000-00-00", "time": "00:00:00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00",
-    "char": "", "varchar": "", "varbinary": "",
+    "char": "", "varchar": "", "binary": "", "varbinary": "",
 }  # fmt: skip
 
 
@@ -37,6 +37,8 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
         return ColumnType("binary", 0)
     if t.kind in ("int", "uint", "bool"):
         return _choose_integer_type(e, t, is_view=is_view)
+    if e.operation == "union" and t.kind == "string" and t.declared is not None and t.declared.name == "text":
+        return _choose_string_type(e, t, connection)  # MySQL takes its bytes for characters.
     if (kept := t.declared or _find_common_type(e, t)) is not None:
         return kept
     if t.kind in ("string", "binary"):
@@ -83,7 +85,9 @@ def _find_common_type(e: TrimmedItem, t: SqlType) -> ColumnType | None:
         return ColumnType("double", digits, scale) if digits <= 255 and e.operation in ("union", "ifnull") else None
     if t.kind in ("decimal", "float") and all(source == first for source in sources):
         return replace(first, zerofill=False)
-    keeps_string = len(sources) == 1 and e.operation in ("min", "max", "union") and first.collation == t.collation
+    keeps_string = (
+        len(sources) == 1 and e.operation in ("min", "max", "union") and t.collation in (None, first.collation)
+    )
     return first if keeps_string and first.name in ("enum", "set", "char") else None
 
 
@@ -127,7 +131,7 @@ def _choose_string_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnTy
         result = ColumnType("varchar", charset=charset, collation=collation)
         base, width = "text", CHARSETS[charset].max_bytes
     if chars <= MAX_VARCHAR_CHARS:
-        return replace(result, length=chars)
+        return replace(result, name=result.name if chars else result.name.removeprefix("var"), length=chars)
     prefix = next((size for size in ("", "medium") if chars * width <= TEXT_BYTES[size + base]), "long")
     return replace(result, name=prefix + base)
 

@@ -285,6 +285,8 @@ def merge_collations(one: tuple[str, int], other: tuple[str, int]) -> tuple[str,
     if first_level and charset != other_charset and "binary" not in (first, second):
         rank, other_rank = _REPERTOIRE.get(charset, 1), _REPERTOIRE.get(other_charset, 1)
         return (f"{charset}_bin", 1) if rank == other_rank else one if rank > other_rank else other
+    if first_level and {first, second} == {"utf8mb4_bin", "utf8mb4_0900_bin"}:  # as from ->> and JSON_VALUE
+        return "utf8mb4_bin", first_level
     if first_level and first.endswith("_bin") != second.endswith("_bin"):
         return one if first.endswith("_bin") else other
     return f"{charset}_bin", 1

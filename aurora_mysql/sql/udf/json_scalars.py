@@ -9,7 +9,7 @@ import re
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any
 
-from aurora_mysql.catalog.values.json_format import dump_json, json_number_text
+from aurora_mysql.catalog.values.json_format import JsonError, dump_json, json_number_text, parse_json
 from aurora_mysql.catalog.values.json_tags import JsonTag, TaggedString
 from aurora_mysql.sql.udf.json import loads
 from aurora_mysql.sql.udf.registry import udf
@@ -40,6 +40,15 @@ def dump_bytes(type_name: str, data: bytes) -> str:
     return (JsonTag.BIT if type_name == "bit" else JsonTag.BLOB).text + dump_json(text)
 
 
+@udf("my_json_from_bytes", ["BLOB", "VARCHAR"], "VARCHAR")
+def cast_bytes(data: bytes, type_name: str) -> str:
+    """Cast a binary string to JSON. Unlike MySQL, parse valid JSON text, on which stored definitions may rely."""
+    try:
+        return dump_json(parse_json(data.decode()))
+    except (JsonError, UnicodeDecodeError):
+        return dump_bytes(type_name, data)
+
+
 def _round(number: int | float | Decimal) -> int:
     return int(number.to_integral_value(ROUND_HALF_UP)) if isinstance(number, Decimal) else round(number)
 
@@ -67,6 +76,8 @@ def convert_returned(document: str, target: str, whole_digits: int) -> str | Non
         text = value.rstrip(" ") if target == "decimal" else value if target in _RANGES else value or "0"
         value = Decimal(text) if (_INTEGER if target in _RANGES else _NUMBER).fullmatch(text) else None
     if not isinstance(value, int | float | Decimal):
+        return None
+    if target == "int" and isinstance(value, float) and value <= -(2**63):  # a smaller integer is parsed as this DOUBLE
         return None
     if target in _RANGES:
         return str(number) if (number := _round(value)) == 0 or number in _RANGES[target] else None

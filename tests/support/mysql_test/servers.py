@@ -23,6 +23,8 @@ _MYSQL_OPTIONS = (
     "--innodb-flush-method=nosync", "--innodb-sync-spin-loops=0", "--secure-file-priv=NULL", "--local-infile=0",
     # A commit must reach the operating system to survive a restart after a timeout.
     "--innodb-flush-log-at-trx-commit=2",
+    # With several threads, ALTER TABLE numbers the rows of a new AUTO_INCREMENT column in a random order.
+    "--innodb-parallel-read-threads=1",
 )  # fmt: skip
 _SYSTEM_DATABASES = (b"information_schema", b"mysql", b"performance_schema", b"sys")
 _SETUP_TIMEOUT_S = 120

@@ -47,7 +47,9 @@ def only_full_group_by(plan_ctx: PlanContext) -> bool:
 def bind_grouping(binder: Binder, node: exp.Select, scope: Scope) -> DeterminedOutputs:
     """Set `scope.group` if the query has GROUP BY or aggregates. Return the dependences among its select items."""
     context = binder.context
-    parts = (*node.expressions, node.args.get("having"), *(node.args.get("windows") or ()))
+    windows = node.args.get("windows") or ()
+    uses_windows = windows and any(map(contains_window, filter(None, (*node.expressions, node.args.get("order")))))
+    parts = (*node.expressions, node.args.get("having"), *(windows if uses_windows else ()))
     if node.args.get("group") is not None:
         scope.group = _bind_group_by(binder, node, scope)
     elif any(part is not None and _has_own_aggregate(context, part, scope) for part in parts):

@@ -54,6 +54,8 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
             return call_udf(t, "my_geometry_cast", to_bytes(value), types.result_type(t).name)
         case "json" if value.type.kind == "string" and not value.type.is_enum_or_set:
             return call(t, {"json": "normalize"}, to_text(value), fallback=udf("my_json_normal"))
+        case "json" if value.type.kind == "binary" and not value.type.is_geometry:
+            return call_udf(t, "my_json_from_bytes", to_bytes(value), types.result_type(value.type).name)
         case "json":
             return to_json(value)
         case "binary" if length is not None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial, reduce
 from typing import Any
@@ -94,9 +94,14 @@ _BIGINT_DIGITS = 18
 #: Unlike `JSON_STRING`, the collation of JSON_VALUE distinguishes trailing spaces.
 VALUE_STRING = SqlType("string", collation="utf8mb4_0900_bin", coercible=True)
 
-declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2))
-# MySQL reports 512 characters, but here a longer value is not cut.
-special(WITH_CLAUSES, max_length=lambda lengths, _: max(512, 6 * sum(lengths)))
+
+def _value_length(lengths: Sequence[int], _: Sequence[int]) -> int:
+    """MySQL reports 512 characters, but here a longer value is not cut."""
+    return max(512, 6 * sum(lengths))
+
+
+declare("json_value", arity=2, returns=VALUE_STRING, pins=slice(1, 2), max_length=_value_length)
+special(WITH_CLAUSES, max_length=_value_length)
 
 
 def count_whole_digits(returning: BoundCast) -> int:

@@ -37,6 +37,8 @@ from aurora_mysql.sql.type_rules.collations import (
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.sql.udf.registry import udf
 
+#: LOCATE compares a longer substring letter by letter, because the search for expansions is quadratic.
+_MAX_EXPANDED_CHARS = 256
 #: LOCATE's start position. An explicit 0 finds nothing, but the UDF takes 0 for an omitted argument.
 LOCATE_START = Parameter("BIGINT")
 
@@ -75,7 +77,7 @@ def _locate_in(needle: str, haystack: str, start: int, collation: str) -> int:
 def _find_expansions(needle: str, haystack: str, positions: range, collation: str) -> Iterator[int]:
     """Yield the positions of equal substrings that have as many bytes but other letters, such as 'ß' for 'ss'."""
     keys = {character: collation_key(character, collation) for character in {*needle, *haystack}}
-    if all(len(key) <= 1 for key in keys.values()):
+    if len(needle) > _MAX_EXPANDED_CHARS or all(len(key) <= 1 for key in keys.values()):
         return
     wanted, size_bytes = collation_key(needle, collation), len(needle.encode())
     for position in positions if wanted in collation_key(haystack, collation) else ():

@@ -114,6 +114,8 @@ def _cast_to_other(rules: DateRules, e: TypedSql, node: BoundCast) -> str:
             return _cast_year(e)
         case "geometry":
             return f"my_geometry_cast({as_blob(e)}, '{types.result_type(t).name}')"
+        case "json" if e.type.kind == "binary" and not e.type.is_geometry:
+            return f"my_json_from_bytes({as_blob(e)}, '{types.result_type(e.type).name}')"
         case "json" if e.type.kind == "string" and not e.type.is_enum_or_set:
             return f"my_json_normal({as_string(e)})"
     return cast_to(e, t)

@@ -11,7 +11,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Catalog, Check, Column, ForeignKey, Index, Table
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.functions.aggregates import is_aggregate_name
 from aurora_mysql.sql.functions.builtins import volatility_of
 from aurora_mysql.sql.functions.registry import Volatility
@@ -55,18 +55,25 @@ def warn_about_definition(
 
 
 def warn_about_rename(run: DdlRun, target: tuple[str, str]) -> None:
-    """Add the warnings for a table that now has the name `target`, and so may have other constraint names."""
-    catalog = run.catalog
-    if (table := catalog.table(*target)) is None:
-        return
-    warnings = [*_name_problems(table), *_foreign_key_problems(table, catalog)]
-    own = _list_constraint_names(table)
-    for other in catalog.tables.values() if own else ():
-        if other.database == table.database and other is not table:
-            shared = sorted(own & _list_constraint_names(other))
-            warnings += [extension(errno, f"A second constraint with the name '{name}'") for errno, name in shared]
-    for warning in warnings:
-        run.ctx.warn("Warning", *warning)
+    """Add the warnings for a table that now has the name `target`."""
+    if (table := run.catalog.table(*target)) is not None:
+        for warning in _foreign_key_problems(table, run.catalog):
+            run.ctx.warn("Warning", *warning)
+
+
+def check_renamed_constraints(catalog: Catalog, old: Table, new: Table) -> None:
+    """Refuse a rename that makes a constraint's name too long (1059) or a duplicate (1826, 3822).
+
+    A dump of such a database would not load.
+    """
+    changed = _list_constraint_names(new) - _list_constraint_names(old)
+    for _, name in sorted(changed):
+        if len(name) > 64:
+            raise mysql_error(1059, name)
+    added = changed if old.database == new.database else _list_constraint_names(new)
+    for other in catalog.tables.values() if added else ():
+        if other.database == new.database and other.id != old.id and (shared := added & _list_constraint_names(other)):
+            raise mysql_error(*min(shared))
 
 
 def warn_about_algorithm(run: DdlRun, spec: AlterSpec, *, would_copy: bool) -> None:

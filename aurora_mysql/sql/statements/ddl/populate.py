@@ -132,8 +132,10 @@ def _define_computed_column(run: DdlRun, output: OutputColumn, *, nullable: bool
 
 
 def _to_column_spec(run: DdlRun, output: OutputColumn, *, nullable: bool) -> ColumnSpec:
-    column = output.column
-    if column is None or output.table is None:
+    column, table = output.column, output.table
+    if (column is None or table is None) and output.origin is not None and output.origin.source is not None:
+        column, table = output.origin.source  # through a view or derived table
+    if column is None or table is None:
         return _define_computed_column(run, output, nullable=nullable)
     spec = ColumnSpec(
         output.name,
@@ -143,7 +145,7 @@ def _to_column_spec(run: DdlRun, output: OutputColumn, *, nullable: bool) -> Col
         nullable=nullable,
         comment=column.comment,
         on_update=column.on_update,
-        inherits_collation=not has_declared_collation(output.table, column),
+        inherits_collation=not has_declared_collation(table, column),
     )
     if column.default is not None:
         spec.default = column.default

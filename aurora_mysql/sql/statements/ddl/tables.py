@@ -19,7 +19,11 @@ from aurora_mysql.sql.parse.ddl.nodes import TableSpec
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.result import Ok, Result
 from aurora_mysql.sql.statements.ddl.create import build_table, build_table_like
-from aurora_mysql.sql.statements.ddl.definition_warnings import warn_about_definition, warn_about_rename
+from aurora_mysql.sql.statements.ddl.definition_warnings import (
+    check_renamed_constraints,
+    warn_about_definition,
+    warn_about_rename,
+)
 from aurora_mysql.sql.statements.ddl.foreign_keys import rename_definition
 from aurora_mysql.sql.statements.ddl.functional_indexes import add_functional_columns
 from aurora_mysql.sql.statements.ddl.lenient_definitions import relax_table
@@ -284,6 +288,8 @@ def build_rename_delta(catalog: Catalog, table: Table, target: Name) -> CatalogD
         return dataclasses.replace(fk, ref_database=target[0], ref_table=target[1])
 
     moved = rename_definition(dataclasses.replace(table, foreign_keys=tuple(map(follow, table.foreign_keys))), target)
+    if not any(column.postgresql for column in table.columns):  # PostgreSQL's names are unique only in their table
+        check_renamed_constraints(catalog, table, moved)
     tables: dict[Name, Table | None] = {source: None, target: moved}
     for child, _ in catalog.referencing.get(source, []):
         if child is not table:

@@ -222,14 +222,22 @@ def _qualify_names(run: DdlRun, definition: str, tree: exp.Expression) -> str:
         )
 
     # The tree has no positions, so the parser tells for each occurrence of a name whether it is one of these objects.
-    tokens, count = tokenize(definition), count_qualified(definition)
-    for position, token in reversed(list(enumerate(tokens))):
+    tokens, count, starts = tokenize(definition), count_qualified(definition), []
+    for position, token in enumerate(tokens):
         is_dotted = any(other.text == "." for other in tokens[position - 1 : position + 2])
         if token.kind in ("word", "ident") and token.value in names and not is_dotted:
-            candidate = f"{definition[: token.start]}{backtick(run.database)}.{definition[token.start :]}"
-            with suppress(MySQLError):  # an alias or keyword can't be qualified
-                if count_qualified(candidate) > count:
-                    definition, count = candidate, count + 1
+            starts.append(token.start)
+    pending = [starts]
+    while pending:  # Usually all occurrences are objects, so only a group that fails is divided.
+        group = pending.pop()
+        pieces = (definition[start:end] for start, end in itertools.pairwise([0, *group, len(definition)]))
+        candidate = f"{backtick(run.database)}.".join(pieces)
+        with suppress(MySQLError):  # an alias or keyword can't be qualified
+            if count_qualified(candidate) == count + len(group):
+                definition, count = candidate, count + len(group)
+                continue
+        if half := len(group) // 2:
+            pending += [group[:half], group[half:]]
     return definition
 
 
@@ -271,10 +279,15 @@ def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: Reso
     expansions = {}
     for select, numbered in zip(selects, _list_outer_selects(parse_one_mysql(marked)), strict=True):
         columns = [column for _, _, column in resolved.entries.get(id(select), ()) if column is not None]
-        for item, number in itertools.pairwise(numbered.expressions):
-            is_star = isinstance(item, exp.Star | exp.Column) and item.is_star
-            if is_star and (text := _format_star(item.text("db"), item.text("table"), columns)):
-                expansions[int(number.name)] = text
+        pairs = itertools.pairwise(numbered.expressions)
+        stars = {int(n.name): item for item, n in pairs if isinstance(item, exp.Star | exp.Column) and item.is_star}
+        named = {at: _list_table_columns(star, columns) for at, star in stars.items() if star.text("table")}
+        is_join = len({id(column.relation) for column in columns}) > 1
+        for at, star in stars.items():
+            before, after = (sum(len(named[n]) for n in named if (n > at) == later) for later in (False, True))
+            own = named.get(at) or list(dict.fromkeys(columns[before : len(columns) - after]))
+            if own:
+                expansions[at] = _format_star(star.text("db"), own, is_qualified=is_join or at in named)
     for at, text in sorted(expansions.items(), reverse=True):
         first = at
         while tokens[first - 1].text == ".":
@@ -283,16 +296,20 @@ def _expand_stars(definition: str, selects: Sequence[exp.Select], resolved: Reso
     return definition
 
 
-def _format_star(database: str, table: str, columns: Sequence[RelationColumn]) -> str:
-    """Return the select items for one star, given the `columns` of all stars of its SELECT."""
-    unique = list(dict.fromkeys(columns))
-    is_join, items = len({id(column.relation) for column in unique}) > 1, []
-    for column in unique:
-        alias, schema = (column.relation.alias, column.relation.database) if column.relation else ("", "")
-        if table.lower() in ("", alias.lower()) and database in ("", schema):
-            parts = (database, alias if table or is_join else "", column.name)
-            items.append(".".join(backtick(part) for part in parts if part))
-    return ", ".join(items)
+def _list_table_columns(star: exp.Expression, columns: Sequence[RelationColumn]) -> list[RelationColumn]:
+    """Return the columns of ``table.*``, given the `columns` of all stars of its SELECT."""
+    table, database = star.text("table").lower(), star.text("db")
+    own = {
+        c.position: c
+        for c in columns
+        if c.relation and c.relation.alias.lower() == table and database in ("", c.relation.database)
+    }
+    return [own[position] for position in sorted(own)]
+
+
+def _format_star(database: str, columns: Sequence[RelationColumn], *, is_qualified: bool) -> str:
+    names = ((database, c.relation.alias if is_qualified and c.relation else "", c.name) for c in columns)
+    return ", ".join(".".join(backtick(part) for part in name if part) for name in names)
 
 
 def plan_drop_view(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:

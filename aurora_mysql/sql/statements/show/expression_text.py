@@ -307,7 +307,9 @@ def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *cla
     text = f"json_value({p.expr(document)}, {p.expr(path)}"
     if clauses and isinstance(clauses[0], exp.Cast):
         cast = p.expr(clauses[0]).removeprefix("cast(NULL as ").removesuffix(")")
-        returning = cast.removesuffix(" charset utf8mb4").replace(",", ", ").replace(" charset ", " character set ")
+        if not clauses[0].to.args.get("kind"):  # Naming the character set would change the collation.
+            cast = cast.removesuffix(" charset utf8mb4")
+        returning = cast.replace(",", ", ").replace(" charset ", " character set ")
         text += f" returning {returning}"
     else:
         text += p.default_returning

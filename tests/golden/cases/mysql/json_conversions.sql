@@ -1,6 +1,6 @@
 -- Conversions to and from JSON, and the equality of documents.
 CREATE TABLE reading (id INT PRIMARY KEY, j JSON, raw VARCHAR(30), b VARBINARY(4), e ENUM('hot','cold'));
-INSERT INTO reading VALUES (1, '10', '{"c":"Oslo"}', x'0102', 'hot'), (2, '10.0', 'broken', '12', 'cold'), (3, CAST(10.00 AS JSON), '{}', NULL, NULL), (4, '"10.0"', '{"c":7}', '', NULL);
+INSERT INTO reading VALUES (1, '10', '{"c":"Oslo"}', x'0102', 'hot'), (2, '10.0', 'broken', 'ab', 'cold'), (3, CAST(10.00 AS JSON), '{}', NULL, NULL), (4, '"10.0"', '{"c":7}', '', NULL);
 INSERT INTO reading (id, j) VALUES (5, '1e18'), (6, '1000000000000000000'), (7, '-0.0'), (8, '0'), (9, '["1.0,", 2.50]'), (10, '["1,", 2.5]'), (11, JSON_ARRAY('1,', 2.50)), (12, '100'), (13, '"hot"');
 SELECT MIN(id) a, COUNT(*) n FROM reading WHERE id NOT IN (5, 6) GROUP BY j ORDER BY a;
 SELECT COUNT(DISTINCT j) n FROM reading WHERE id IN (5, 6);

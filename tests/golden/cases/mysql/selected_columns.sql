@@ -40,3 +40,15 @@ ALTER TABLE words MODIFY added CHAR(2);
 SHOW CREATE TABLE words;
 ALTER TABLE words CONVERT TO CHARACTER SET utf8mb4;
 SHOW CREATE TABLE words;
+-- A column keeps its default behind a view, and a view keeps the columns of overlapping stars.
+CREATE TABLE crate (id INT, colour CHAR(5) DEFAULT 'brown', CHECK (id > 0));
+CREATE VIEW colours AS SELECT colour, COUNT(*) n FROM crate GROUP BY colour;
+CREATE TABLE counted SELECT *, '' nothing FROM colours;
+SHOW CREATE TABLE counted;
+CREATE VIEW stars (a, b, c, d, e, f, g) AS SELECT *, y.*, x.* FROM (SELECT 1 p, 2 k) x JOIN (SELECT 3 r, 2 k) y USING (k);
+SELECT * FROM stars;
+-- A rename must leave the names of constraints valid.
+CREATE TABLE pallet (id INT, CONSTRAINT box_chk_1 CHECK (id > 0));
+RENAME TABLE crate TO box;
+ALTER TABLE crate RENAME a_name_that_leaves_no_room_for_the_suffix_of_a_check_constraint;
+RENAME TABLE crate TO carton;

@@ -118,3 +118,9 @@ def test_a_subquery_runs_once_in_each_execution(
         query(connection, "INSERT INTO c VALUES (1)")
         assert upsert(connection, "i * (SELECT SUM(a) FROM c)") == [str(i * count) for i in range(1, 5)]
         assert len(calls) == count
+
+
+def test_json_strings_and_json_bytes_mix_as_in_earlier_releases(connection: pymysql.Connection) -> None:
+    document = "CAST(CAST(JSON_OBJECT('a', i) AS BINARY) AS JSON)"
+    same = f"JSON_VALUE({document}, '$.a') = JSON_UNQUOTE(JSON_EXTRACT({document}, '$.a'))"
+    assert upsert(connection, same) == ["1"] * 4

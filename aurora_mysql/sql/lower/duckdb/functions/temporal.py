@@ -127,7 +127,8 @@ def _day_in_month_sql(call: SqlCall) -> str:
 
     def write(date: str) -> str:
         year, month = (zero_dates.part(date, "datetime", name) for name in ("year", "month"))
-        return f"make_date(NULLIF({year}, 0), NULLIF({month}, 0), 1)"
+        year = "2000" if call.name == "monthname" else f"NULLIF({year}, 0)"
+        return f"make_date({year}, NULLIF({month}, 0), 1)"
 
     return evaluate_once(_read_fields(call), write)
 
