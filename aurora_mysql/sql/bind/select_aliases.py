@@ -9,7 +9,7 @@ from sqlglot import exp
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.scope import Scope
-from aurora_mysql.sql.bound_tree.expressions import BoundExpr, SessionValue
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 
 
@@ -63,6 +63,4 @@ def _bind_outer_item(binder: Binder, node: exp.Column, item: exp.Expression, out
         binder.context.check_repetitions()
         return binder.bind(item, outer)
     binder.state.outer_reads.add(id(node))
-    e = binder.state.bound[id(item)]
-    # The copy drops the outer query's row form, but a subquery can read a session value by itself.
-    return e if e.is_literal or isinstance(e, SessionValue) else replace(e, row_form=None, branch_scale=None)
+    return replace(binder.state.bound[id(item)], branch_scale=None)
