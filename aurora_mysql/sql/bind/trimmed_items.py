@@ -6,6 +6,7 @@ length. The item must therefore not keep subqueries, long literals or the row fo
 
 from __future__ import annotations
 
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, BoundLiteral
 from aurora_mysql.sql.bound_tree.groups import BoundWindow, GroupConcat, GroupKey
@@ -74,6 +75,8 @@ class ItemTrimmer:
             item.length_rule = function.max_length
         if isinstance(e, BoundCast):
             item.chars = e.length
+            if e.target == "year":
+                item.type = types.from_column_type(ColumnType("year"))
         elif isinstance(e, FunctionCall) and name == "extract":
             item.unit = e.keywords[0]
         return item, is_nullable(item, nullables, function is None or function.nullable)

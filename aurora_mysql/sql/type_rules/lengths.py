@@ -173,6 +173,8 @@ class Lengths:
         if name == "literal" and t.integral:
             value = self._value(e)
             return len(str(abs(value))) if isinstance(value, int) else _BIGINT_CHARS - 1
+        if name in ("floor", "ceiling") and operands[0].type.kind == "decimal":
+            return self._integer_digits(operands[0]) + bool(_scale(operands[0]))
         if name == "unix_timestamp":
             return _UNIX_TIMESTAMP_DIGITS + scale
         if name == "literal":

@@ -26,13 +26,18 @@ _STRICT_STRINGS = frozenset((
     "concat", "concat_ws", "cast", "convert", "binary", "collate", "hex", "md5", "sha1", "upper", "lower", "ucase",
     "lcase", "trim", "ltrim", "rtrim", "replace", "reverse", "soundex", "substring_index", "repeat", "left", "right",
     "lpad", "rpad", "quote", "space", "format", "substring", "substr", "char", "to_base64", "insert", "make_set",
-    "export_set", "uuid",
+    "export_set", "uuid", "introducer",
 ))  # fmt: skip
 
 
+def _is_strict(e: TrimmedItem) -> bool:
+    return e.operation in _STRICT or (e.operation == "cast" and e.type.numeric and not e.type.is_year)
+
+
 def is_present_without_strict_mode(e: TrimmedItem) -> bool:
-    """Return True for a string operation that is nullable only in strict mode."""
-    if e.operation not in _STRICT_STRINGS or e.type.kind not in ("string", "binary"):
+    """Return True for an operation that is nullable only in strict mode."""
+    is_string = e.operation in _STRICT_STRINGS and e.type.kind in ("string", "binary")
+    if not is_string and not (_is_strict(e) and e.args and not any(operand.type.temporal for operand in e.args)):
         return False
     if e.operation in ("repeat", "space", "lpad", "rpad") and e.args[e.operation != "space"].operation != "literal":
         return False
@@ -44,7 +49,7 @@ def is_nullable(e: TrimmedItem, nullables: Sequence[bool], rule: bool | Callable
     name, t, operands = e.operation, e.type, e.args
     if name in _ALWAYS_PRESENT:
         return False
-    if name in _STRICT or (name == "cast" and t.numeric and not t.is_year):
+    if _is_strict(e):
         # A string that is compared with a date, or chosen instead of one, may fail to convert.
         mixes_dates = any(one.type.temporal for one in operands) and any(one.type.textual for one in operands)
         return any(nullables) or (mixes_dates and name != "case" and t.kind != "double")

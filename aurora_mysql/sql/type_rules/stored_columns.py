@@ -22,6 +22,7 @@ from aurora_mysql.sql.type_rules.types import SqlType
 
 #: A longer integer becomes a BIGINT column. A function's result in a table may be one character longer.
 _MAX_INT_CHARS = 9
+_BIGINT_DIGITS = 18
 _SYSTEM_STRINGS = frozenset(("uuid", "user", "current_user", "session_user", "system_user", "charset", "collation"))
 _ZERO_VALUES = {
     "date": "0000-00-00", "time": "00:00:00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00",
@@ -43,6 +44,8 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
         return kept
     if t.kind in ("string", "binary"):
         return _choose_string_type(e, t, connection)
+    if t.kind == "decimal" and e.operation in ("floor", "ceiling") and Lengths().precision(e) <= _BIGINT_DIGITS:
+        return ColumnType("bigint")
     # In a table, more digits would need the slow representation of wide decimals.
     if t.kind == "decimal" and ((precision := Lengths().precision(e)) <= types.MAX_DIGITS or is_view):
         return ColumnType("decimal", precision, t.decimals)
@@ -92,6 +95,8 @@ def _find_common_type(e: TrimmedItem, t: SqlType) -> ColumnType | None:
 
 
 def _choose_integer_type(e: TrimmedItem, t: SqlType, *, is_view: bool) -> ColumnType:
+    if e.operation == "union" and len(e.args) == 1 and e.args[0].operation == "literal":  # VALUES with one row
+        e = e.args[0]
     name, sources = e.operation, find_sources(e)
     bigint = ColumnType("bigint", unsigned=t.kind == "uint" or name in RANKINGS)
     if sources and all(source.name == "year" for source in sources):

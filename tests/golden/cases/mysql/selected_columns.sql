@@ -52,3 +52,8 @@ CREATE TABLE pallet (id INT, CONSTRAINT box_chk_1 CHECK (id > 0));
 RENAME TABLE crate TO box;
 ALTER TABLE crate RENAME a_name_that_leaves_no_room_for_the_suffix_of_a_check_constraint;
 RENAME TABLE crate TO carton;
+SET sql_mode = '';
+CREATE TABLE rounded SELECT FLOOR(CAST(size AS DECIMAL(18))) a, CEILING(CAST(size AS DECIMAL(22))) b, CAST('1999' AS YEAR) c, LENGTH(UPPER(label)) d FROM parcel;
+SET sql_mode = DEFAULT;
+SHOW CREATE TABLE rounded;
+SELECT * FROM rounded;
