@@ -150,7 +150,7 @@ class Executor(SessionOperations):
         return sql_prepare.try_call_from_program(self, statement, caller)
 
     def compile_function(self, node: Node, table: Table, ctx: SessionContext) -> RowFunction | None:
-        compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx))
+        compiled = try_compile_expression(node, table, make_runtime_context(self.services, ctx), is_local=True)
         return None if compiled is None or compiled.may_wait else compiled.compute
 
     async def _run_in_transaction(self, ctx: SessionContext, statement: Statement, tx: Transaction) -> Result:

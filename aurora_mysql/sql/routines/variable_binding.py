@@ -122,6 +122,8 @@ def bind_variables(statement: Statement, look_up: Lookup, *, has_rows: bool) -> 
                 literals[len(texts)] = values[index]
             if index not in removed:
                 texts += [token, *last]
+    # Statements that share a plan must list their literals in the same order, wherever their variables were.
+    literals = dict(sorted(literals.items()))
     # Parameterized statements keep their text, which supplies result column names. Others are parsed from the text.
     text = statement.text if statement.type in PARAMETERIZED_STATEMENTS or texts == tokens else " ".join(texts)
     return Statement(text, texts, literals, statement.type, statement.param_count, hints=statement.hints)

@@ -100,7 +100,7 @@ class StepCompiler:
         source = inline_in_value(source, self._account)
         operands = [variables.resolve(name) for name in referenced_names(source, ansi_quotes)]
         if parsed := try_parse_local(source, ansi_quotes, [one[1] if one else None for one in operands], target):
-            local = try_compile_expression(*parsed, make_runtime_context(self._services, self._ctx))
+            local = try_compile_expression(*parsed, make_runtime_context(self._services, self._ctx), is_local=True)
             if local is not None and not local.may_wait:
                 require(not local.program.needs_python, PythonReason.FUNCTION)
                 self.size_bytes += local.program.size_bytes

@@ -74,17 +74,20 @@ class CompiledExpression:
         return (*[params[at] for at in self.literals], *[row[at] for at in self.positions])
 
 
-def try_compile_expression(node: exp.Expression, table: Table, plan_ctx: PlanContext) -> CompiledExpression | None:
+def try_compile_expression(
+    node: exp.Expression, table: Table, plan_ctx: PlanContext, *, is_local: bool = False
+) -> CompiledExpression | None:
     """Compile `node` over a stored row of `table`. A TIMESTAMP result is in the session's time zone.
 
     Return None if only a query can evaluate it, which also reports its errors: it reads a table or a user variable.
+    An expression that `is_local` to a stored program has no table, so aurora_memory_plans doesn't apply to it.
     """
     nodes = list_nodes(node)
     literals = tuple(sorted({part.meta["param"] for part in nodes if "param" in part.meta}))
     literals += tuple(part.meta[VARIABLE_PARAMETER][0] for part in nodes if VARIABLE_PARAMETER in part.meta)
     has_list = any(isinstance(plan_ctx.params[at], tuple) for at in literals)
     has_list |= any(REPETITION in part.meta for part in nodes)  # a query sorts the units once for all rows
-    is_allowed = plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
+    is_allowed = is_local or plan_ctx.uses_row_store or isinstance(node, exp.Column | exp.Literal)
     if has_list or not is_allowed or any(isinstance(part, exp.Query | exp.Parameter) for part in nodes):
         return None
     own = replace(plan_ctx, sql_text="", pinned_params=set(), sized_params=set(), inlined_params=None, headings={})

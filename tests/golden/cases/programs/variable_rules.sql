@@ -58,3 +58,8 @@ SIGNAL SQLSTATE '45000' SET {item};
 -- end
 CREATE PROCEDURE twice(n INT, n INT) DO 1;
 CREATE PROCEDURE mislabeled() one: BEGIN END two;
+CREATE TEMPORARY TABLE pair (id INT PRIMARY KEY, a INT, b INT);
+INSERT INTO pair (id) VALUES (1), (2);
+CREATE PROCEDURE mirror(v INT) BEGIN UPDATE pair SET a = v, b = 5 WHERE id = 1; UPDATE pair SET a = 6, b = v WHERE id = 2; END;
+CALL mirror(9);
+SELECT * FROM pair ORDER BY id;
