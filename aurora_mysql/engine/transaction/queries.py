@@ -24,6 +24,7 @@ from aurora_mysql.engine.keys import make_picker
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_batches, to_duckdb_param
 from aurora_mysql.engine.rowstore.lookup import MAX_ROWS, IndexColumns, NotLoadedError
 from aurora_mysql.engine.rowstore.page_waits import read_cached
+from aurora_mysql.engine.transaction.arrow_results import read_arrow_batch, rebuild_duckdb_error
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.query_cursor import open_cursor
 from aurora_mysql.engine.transaction.row_reads import open_table
@@ -49,14 +50,6 @@ _ARROW_NATIVE_TYPES = frozenset(
         *("BOOLEAN", "FLOAT", "DOUBLE", "VARCHAR", "BLOB", "DATE", "TIMESTAMP", "INTERVAL"),
     )
 )
-
-#: Message prefixes of DuckDB errors, which Arrow passes on as plain text.
-_ARROW_ERRORS: dict[str, type[duckdb.Error]] = {
-    "INTERRUPT Error": duckdb.InterruptException,
-    "Out of Range Error": duckdb.OutOfRangeException,
-    "Conversion Error": duckdb.ConversionException,
-    "Out of Memory Error": duckdb.OutOfMemoryException,
-}
 
 
 class QueryStream:
@@ -105,7 +98,7 @@ async def run_query(
     """Run a DuckDB SELECT over `tables` (named ``t<id>``) with $1..$n bound to `params`.
 
     The query sees this transaction's writes on top of its snapshot or, with `latest`, of the newest committed
-    state. `relations` are additional Arrow tables by name, such as system tables.
+    state. `relations` are additional Arrow tables by name, such as system tables, or a `ViewedTable`.
 
     Raises:
         MySQLError: 1317 if killed.
@@ -227,12 +220,8 @@ async def query_encoded(
     readers = ExitStack()
 
     def step(reader: Any) -> _T | None:
-        try:
-            batch = reader.read_next_batch()
-        except StopIteration:
+        if (batch := read_arrow_batch(reader)) is None:
             return None
-        except OSError as error:
-            raise rebuild_duckdb_error(str(error)) from None
         return encode(batch) if batch.num_rows else step(reader)
 
     def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None]:
@@ -359,14 +348,6 @@ def _bind_value(column: Column, number: int, value: Any) -> tuple[str, Any]:
 def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> duckdb.DuckDBPyRelation:
     query, unbound = prepare_query(cursor, sql, params)
     return cursor.sql(query, params=unbound)
-
-
-def rebuild_duckdb_error(text: str) -> duckdb.Error:
-    """Rebuild the DuckDB exception from the message that Arrow passed on."""
-    for prefix, kind in _ARROW_ERRORS.items():
-        if text.startswith(prefix):
-            return kind(text)
-    return duckdb.Error(text)
 
 
 async def _no_batches() -> AsyncIterator[Any]:

@@ -34,8 +34,9 @@ from aurora_mysql.engine.transaction.key_lookups import (
     read_snapshot,
     resolve_join,
 )
-from aurora_mysql.engine.transaction.read_view import open_view_snapshot
+from aurora_mysql.engine.transaction.read_view import open_view_snapshot, sees_newest, take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.threads import create_on_thread
@@ -57,22 +58,25 @@ async def open_cursor(
     engine, began_s = tx.engine, time.monotonic()
     for table in tables:
         await tx.use_table(table)
-    lookups = await find_lookups(tx, sql, params, tables)
-    async with _choose_state(tx, tables, latest, lookups) as cursor:
+    viewed = {one.table.id: one for one in (relations or {}).values() if isinstance(one, ViewedTable)}
+    relations = {name: one for name, one in (relations or {}).items() if not isinstance(one, ViewedTable)}
+    lookups = await find_lookups(tx, sql, params, [table for table in tables if table.id not in viewed])
+    state = _reading_both(tx, tables, lookups, viewed) if viewed else _choose_state(tx, tables, latest, lookups)
+    async with state as cursor:
         for table in tables:
             if table.id in engine.crashed:  # the applier has marked it since the transaction first used it
                 raise mysql_error(1194, table.name)
         engine.column_store.scans.add_query(
             [engine.table_sizes.get_last_estimate(table) for table in tables if table.id not in lookups]
         )
-        for name, relation in (relations or {}).items():
+        for name, relation in relations.items():
             cursor.register(name, relation)
         try:
             yield cursor
         finally:
             # DuckDB refuses other work on a cursor whose result has not been fetched to its end.
             engine.abandoned_queries.run_when_idle(cursor, cursor.abort)
-            for name in relations or ():
+            for name in relations:
                 engine.abandoned_queries.run_when_idle(cursor, partial(cursor.unregister, name))
     if time.monotonic() - began_s > _MIN_SPILL_S:
         await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.scans.check_spill)
@@ -86,6 +90,23 @@ def _choose_state(
         return _reading_view(tx, tables, lookups)
     is_dirty = tx.isolation == "READ-UNCOMMITTED" and not latest
     return _looking_up_newest(tx, tables, lookups, is_dirty) if lookups else _reading_newest(tx, tables, is_dirty)
+
+
+@asynccontextmanager
+async def _reading_both(
+    tx: Transaction, tables: Sequence[Table], lookups: Mapping[int, KeyLookup], viewed: Mapping[int, ViewedTable]
+) -> AsyncIterator[duckdb.DuckDBPyConnection]:
+    """Read the newest rows of `tables`, and the `viewed` relations as of the read view."""
+    if tx.has_lasting_view:
+        await take_view(tx)
+    async with _looking_up_newest(tx, tables, lookups, is_dirty=False) as cursor:
+        for one in viewed.values():
+            if tx.has_lasting_view and not sees_newest(tx, [one.table]):
+                async with _reading_view(tx, [one.table], {}) as view:
+                    await one.copy(tx, view, cursor)
+            else:
+                await call_duckdb(tx, cursor, one.alias_newest)
+        yield cursor
 
 
 @asynccontextmanager

@@ -87,7 +87,12 @@ class Transaction:
     @property
     def keeps_view(self) -> bool:
         """True if plain reads go to one read view: that of the transaction, or one that the statement holds."""
-        return self.handle.holds_view or (not self.autocommit and self.locks_ranges)
+        return self.handle.holds_view or self.has_lasting_view
+
+    @property
+    def has_lasting_view(self) -> bool:
+        """True if the plain reads of several statements share one read view."""
+        return not self.autocommit and self.locks_ranges
 
     async def use_table(self, table: Table) -> None:
         """Keep the definition of `table` from changing until the transaction ends.

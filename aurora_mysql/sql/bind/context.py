@@ -17,7 +17,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.type_rules.typed import Typed
 from aurora_mysql.util.recursion_limit import stack_overrun_error
 
-_MAX_WARNINGS, _MAX_REPETITIONS = 64, 10_000
+_MAX_REPETITIONS = 10_000
 
 
 @dataclass
@@ -74,9 +74,7 @@ class BindContext:
 
     def warn_extension(self, error: MySQLError) -> None:
         """Make each execution warn with the `error` that MySQL raises for a form that runs here."""
-        warnings, warning = self.plan_ctx.hint_warnings, (error.errno, error.message)
-        if warning not in warnings and len(warnings) < _MAX_WARNINGS:
-            self.plan_ctx.hint_warnings = (*warnings, warning)
+        self.plan_ctx.warn_extension(error)
 
     def check_repetitions(self) -> None:
         """Count a syntax node that is bound again. Raises 1436 for too many, because nesting multiplies them."""

@@ -57,6 +57,7 @@ class StatefulStatement:
         values: the stateful values that an UPDATE assigns.
         limits: the LIMIT and OFFSET clauses, if the planner has removed them because they apply later.
         hidden_items: the number of select items that the planner has appended for itself.
+        stores_insert_id: LAST_INSERT_ID() changes from row to row.
     """
 
     variables: frozenset[str]
@@ -67,6 +68,7 @@ class StatefulStatement:
     values: list[exp.Expression] = field(default_factory=list)
     limits: Mapping[str, exp.Expression | None] = field(default_factory=dict)
     hidden_items: int = 0
+    stores_insert_id: bool = False
 
     def __post_init__(self) -> None:
         self.scope: Scope | None = None

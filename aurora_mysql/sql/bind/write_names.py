@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
+from typing import TypeGuard
 
 from sqlglot import exp
 
@@ -173,8 +174,11 @@ def find_values_argument(node: exp.Expr) -> exp.Expression | None:
 
 def _needs_stored_column(node: exp.Expression) -> bool:
     """Return True for ``VALUES(c)`` and ``DEFAULT(c)``, which can be bound only in the rewritten statement."""
-    is_default_call = isinstance(node, exp.Anonymous) and str(node.this).upper() in ("DEFAULT", DEFAULT_OF)
-    return is_default_call or find_values_argument(node) is not None
+    return is_default_call(node) or find_values_argument(node) is not None
+
+
+def is_default_call(node: exp.Expr | None) -> TypeGuard[exp.Anonymous]:
+    return isinstance(node, exp.Anonymous) and str(node.this).upper() in ("DEFAULT", DEFAULT_OF)
 
 
 def qualify(column: RelationColumn) -> exp.Column:

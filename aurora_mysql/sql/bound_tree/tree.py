@@ -109,6 +109,8 @@ NO_HINTS = IndexHints()
 class TableSource(Source):
     table: Table
     hints: IndexHints = NO_HINTS
+    #: A locking query takes no locks on these rows, and reads them from the transaction's read view.
+    reads_view: bool = False
 
 
 @dataclass(slots=True, eq=False)

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.time_slice import sort_in_slices
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bind.target_rows import Target
 from aurora_mysql.sql.bound_tree.effects import RowCall, SystemTableUse
@@ -43,7 +44,7 @@ class CompiledQuery:
     locks: LockPlan | None = None
     columns: list[ResultColumn] = field(default_factory=list)
     tables: Sequence[Table] = ()
-    relations: Sequence[SystemTableUse] = ()
+    relations: Sequence[SystemTableUse | ViewedTable] = ()
     cacheable: bool = True
     sleep_s: float = 0.0
     calls: Sequence[CompiledCall] = ()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from dataclasses import dataclass
 
 from aurora_mysql.engine.rows.case_stats import SingleCase
@@ -11,6 +12,7 @@ from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.lower.duckdb.builder import Builder
 from aurora_mysql.sql.lower.duckdb.names import OptionalSort
 from aurora_mysql.sql.lower.duckdb.parameters import ParamSource
+from aurora_mysql.sql.lower.duckdb.queries.order import write_count
 from aurora_mysql.sql.lower.duckdb.rules import make_lowering
 from aurora_mysql.sql.plan.joins import AccessPlanner
 
@@ -28,6 +30,8 @@ class DuckDBQuery:
     optional_sort: OptionalSort | None
     #: If the query is `narrowed` or has `assumed` columns, the same query without these assumptions.
     exact: DuckDBQuery | None = None
+    #: The SQL and the parameters of a query that counts the rows that OFFSET skips.
+    skipped_count: tuple[str, list[ParamSource]] | None = None
 
 
 @dataclass(slots=True)
@@ -52,4 +56,13 @@ class DeferredQuery:
         sql, sources = builder.finish(written.sql)
         if sort := written.optional_sort:  # It sorts by columns, so both forms have the same parameters.
             sort = sort._replace(unsorted_sql=builder.finish(sort.unsorted_sql)[0])
-        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), sort, exact)
+        skipped_count = self._lower_skipped_count() if exact is None else exact.skipped_count
+        return DuckDBQuery(sql, sources, builder.narrowed, frozenset(builder.assumed), sort, exact, skipped_count)
+
+    def _lower_skipped_count(self) -> tuple[str, list[ParamSource]] | None:
+        if self.query.offset is None or self.query.limit is None:
+            return None
+        builder, skipped = Builder(self.settings, self.services, False), copy(self.query)
+        skipped.limit, skipped.offset = self.query.offset, None
+        rows = make_lowering(builder, self.planner).lower_query(skipped).sql
+        return builder.finish(f"SELECT count(*) FROM ({rows}) WHERE {write_count(builder, self.query.limit)} > 0")

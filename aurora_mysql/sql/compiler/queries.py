@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from sqlglot import exp
 
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.sql.bind.metadata import define_result_column
 from aurora_mysql.sql.bind.scope import ResolvedNames
 from aurora_mysql.sql.bind.stateful import StatefulStatement
@@ -115,7 +116,9 @@ def _compile(
 ) -> CompiledQuery:
     context, plan_ctx, lock_plan = queries.context, queries.context.plan_ctx, None
     assigned = None if locks is None else locks.assign(query.row_form, context.table_sources)
-    program = _try_lower_to_rows(queries, query, assigned) if for_rows else None
+    viewed = {one.table.id: ViewedTable(one.table) for one in context.table_sources if one.reads_view}
+    # Only a locking program can read two states.
+    program = _try_lower_to_rows(queries, query, assigned) if for_rows and (locks or not viewed) else None
     if assigned is not None:
         lock_plan = LockPlan(query.row_form, assigned, len(plan_ctx.params), context.settings.tzinfo, program)
     # A retry with the exact SQL would repeat these effects.
@@ -126,7 +129,7 @@ def _compile(
         program=program if lock_plan is None else None,
         locks=lock_plan,
         tables=context.tables,
-        relations=context.relations,
+        relations=[*context.relations, *viewed.values()],
         cacheable=context.cacheable,
         sleep_s=sum(context.sleeps),
         calls=[CompiledCall(one.number, one.run, _compile_arguments(queries, one.arguments)) for one in context.calls],

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar, runtime_checkable
 
 from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.errors import MySQLError
 from aurora_mysql.sql.context.required_privileges import Privilege as Privilege
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges, get_security_context
 from aurora_mysql.sql.context.session import SessionContext
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
     from aurora_mysql.engine.engine import Engine
     from aurora_mysql.engine.transaction.transaction import Transaction
     from aurora_mysql.sql.context.services import InstanceServices
+
+_MAX_WARNINGS = 64
 
 
 class Cyclic(Protocol):
@@ -133,6 +136,12 @@ class PlanContext:
                         node.parent = None
                 else:
                     part.break_cycles()
+
+    def warn_extension(self, error: MySQLError) -> None:
+        """Make each execution warn with the `error` that MySQL raises for a form that runs here."""
+        warning = error.errno, error.message
+        if warning not in self.hint_warnings and len(self.hint_warnings) < _MAX_WARNINGS:
+            self.hint_warnings = (*self.hint_warnings, warning)
 
     def pin_literals(self, node: Node) -> None:
         """Make the plan depend on the value of every extracted literal in `node`."""

@@ -165,7 +165,7 @@ def _describe_action(
 ) -> tuple[Data, RowProgram | None, Sequence[WritePlan]]:
     require(ctx.settings.aurora_memory_plans, PythonReason.SESSION_STATE)
     if isinstance(plan, InsertPlan):
-        require(plan.query is None, PythonReason.CLAUSE)
+        require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
         return "Insert", None, [plan.target]
     if not isinstance(plan, UpdatePlan | DeletePlan | RowQuery | LockingQuery) or plan.program is None:
         raise NotNativeError(PythonReason.CLAUSE)

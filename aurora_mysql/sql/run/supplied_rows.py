@@ -32,12 +32,12 @@ _SPARE_SHARE = 5
 async def supply_rows(
     attempt: Attempt, supplied: SuppliedSearch, arguments: Row, max_rows: int, services: InstanceServices
 ) -> None:
-    """Answer a request with the newest rows in the ranges of `describe_ranges` in `core/native/src/exec/locking.rs`."""
+    """Answer a request with the rows in the ranges of `describe_ranges` in `core/native/src/exec/locking.rs`."""
     ctx, tx, search = attempt.run.ctx, attempt.run.tx, supplied.search
     assert tx is not None
     table, wanted, ranges = search.table, arguments[0], list(_read_ranges(supplied, arguments[1:]))
     keys, rows, is_partial = tx.engine.keys_of(table), list[Row](), False
-    if supplied.is_key_lookup:
+    if supplied.is_key_lookup and _reads_newest(supplied, tx):
         for _, key, _ in ranges:
             if (row := await find_unique(tx, table, table.key_index, keys.values_key(key))) is not None:
                 rows += duplicates_of(tx, table, key) or (row,)
@@ -57,6 +57,10 @@ async def supply_rows(
         if time_slice.is_over():
             await time_slice.yield_now()
     attempt.execution.answer((), 0 if table.temporary else WAITING_WORK)
+
+
+def _reads_newest(supplied: SuppliedSearch, tx: Transaction) -> bool:
+    return not (supplied.reads_view and tx.has_lasting_view)
 
 
 def _read_ranges(supplied: SuppliedSearch, values: Row) -> Iterator[IndexRange]:
@@ -90,7 +94,11 @@ async def _query(
         )
         try:
             result = await run_query(
-                tx, query.sql, bind_sources(query.sources, ctx, tx, ()), tables=[table], latest=True
+                tx,
+                query.sql,
+                bind_sources(query.sources, ctx, tx, ()),
+                tables=[table],
+                latest=_reads_newest(supplied, tx),
             )
         except duckdb.Error as error:
             raise map_duckdb_error(error) from error

@@ -11,6 +11,7 @@ from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.sql.bind.system_table_filters import read_system_table, refresh_system_table
 from aurora_mysql.sql.bound_tree.effects import SystemTableUse
 from aurora_mysql.sql.context.services import InstanceServices
@@ -19,7 +20,7 @@ from aurora_mysql.sql.result import Value
 
 
 async def load_system_tables(
-    uses: Sequence[SystemTableUse],
+    uses: Sequence[SystemTableUse | ViewedTable],
     ctx: SessionContext,
     services: InstanceServices,
     params: Sequence[Value] | None = None,
@@ -30,10 +31,13 @@ async def load_system_tables(
     """
     if not uses:
         return None
-    note_duckdb_reason(ctx, DuckDbReason.SYSTEM_TABLE)
     tables: dict[str, Any] = {}
     time_slice = TimeSlice(ctx)
     for use in uses:
+        if isinstance(use, ViewedTable):
+            tables[use.name] = use  # the query's cursor provides its rows
+            continue
+        note_duckdb_reason(ctx, DuckDbReason.SYSTEM_TABLE)
         await refresh_system_table(use, ctx, services, params)
         rows = read_system_table(use, ctx, services, params)
         arrays = []

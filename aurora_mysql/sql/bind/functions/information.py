@@ -8,7 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.errors import MySQLError, mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
@@ -66,7 +66,11 @@ async def _store_for_row(_: Any, ctx: SessionContext, values: list[int | None]) 
 def _bind_last_insert_id(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """With an argument, the function returns it and stores it as if it had been generated."""
     if not e.args:
-        return _bind_read(e, lambda ctx: ctx.last_insert_id)
+        result = _bind_read(e, lambda ctx: ctx.last_insert_id)
+        if binder.state is not None and binder.state.stores_insert_id:
+            read = PythonFunction(lambda run: run.ctx.last_insert_id)
+            result.row_form = tree.PythonCall(e.type, function=read, is_stateful=True)
+        return result
     if not isinstance(e.args[0].constant, int):
         _add_row_call(binder.context, e, _store_for_row)
     return None
@@ -145,6 +149,10 @@ def _refuse_roles_graphml(_: Binder, __: FunctionCall) -> None:
 
 
 @binds_call("values")
-def _refuse_values(_: Binder, __: FunctionCall) -> None:
-    """Refuse VALUES() outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
-    raise mysql_error(1064, "", 1)
+def _bind_values(binder: Binder, e: FunctionCall) -> BoundExpr:
+    """VALUES() is NULL outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
+    if len(e.args) != 1 or e.args[0].is_literal:
+        raise mysql_error(1064, "", 1)
+    message = "'VALUES function' is deprecated and will be removed in a future release."
+    binder.context.warn_extension(MySQLError(1681, "HY000", message))
+    return binder.bind(exp.Null(), Scope())

@@ -44,6 +44,7 @@ class SuppliedSearch:
     search: Search
     width: int
     is_key_lookup: bool
+    reads_view: bool
 
 
 #: What a request refers to. For a table, the row with a primary key is wanted.

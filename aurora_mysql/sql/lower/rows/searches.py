@@ -111,7 +111,7 @@ def compile_search(
     if search.tie_parts:
         described["tie_parts"] = search.tie_parts
     if compiler.locks is not None:
-        supplied = SuppliedSearch(search, width, is_fetched)
+        supplied = SuppliedSearch(search, width, is_fetched, source.reads_view)
         return {**described, "locking": _describe_locking(compiler, compiler.locks[source], supplied, scans[0])}
     if is_fetched:
         key = [choices["Values"][0] for choices in scans[0]["ranges"][0]["prefix"]]
@@ -148,6 +148,7 @@ def _describe_locking(compiler: ExpressionCompiler, lock: Lock, supplied: Suppli
     is_scan = search.index.is_primary and not search.has_unique_keys
     return {
         "mode": lock.mode,
+        "reads_view": supplied.reads_view,
         "on_conflict": lock.on_conflict,
         "at_read_committed": lock.at_read_committed,
         "is_semi_consistent": lock.only_matches or (lock.may_be_semi_consistent and is_scan),

@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import MySQLError, unsupported
 from aurora_mysql.sql.parse.grammar.cursor import END, VARIABLE, UnexpectedTokenError
+from aurora_mysql.sql.parse.grammar.operands import make_column
 from aurora_mysql.sql.parse.grammar.queries import QueryGrammar, attach_ctes
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error
 from aurora_mysql.sql.parse.tokens.statement import Statement, split
@@ -98,9 +99,7 @@ class StatementGrammar(QueryGrammar):
 
     def _inserted_column(self) -> Node:
         parts = self.dotted_name()
-        if len(parts) > 1:
-            self.refuse()
-        return parts[-1]
+        return make_column(parts) if len(parts) > 1 else parts[0]
 
     def _assignments(self) -> list[Node]:
         return self.comma_list(lambda: self._assignment(self.column, self.value))

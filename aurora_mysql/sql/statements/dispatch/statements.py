@@ -37,8 +37,13 @@ from aurora_mysql.sql.statements.dml.files.outfile import is_export, plan_export
 from aurora_mysql.sql.statements.dml.insert import plan_insert
 from aurora_mysql.sql.statements.dml.literal_bytes import mark_literal_charset, set_insert_codecs
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
+from aurora_mysql.sql.statements.dml.safe_updates import check_safe_update
 from aurora_mysql.sql.statements.dml.table_aliases import make_aliases_distinct
-from aurora_mysql.sql.statements.dml.target_check import check_safe_update, refuse_read_target
+from aurora_mysql.sql.statements.dml.target_check import (
+    check_deleted_names,
+    refuse_read_target,
+    unqualify_inserted_columns,
+)
 from aurora_mysql.sql.statements.dml.update import plan_update
 from aurora_mysql.sql.statements.dml.view_writes import add_view_checks, rewrite_view_write
 from aurora_mysql.sql.statements.select.explain.plan import plan_explain, plan_explain_write
@@ -91,7 +96,10 @@ def _plan_tree(tree: exp.Expression, statement: Statement, plan_ctx: PlanContext
 
     if name in ("insert", "update", "delete"):
         record_write_privileges(tree, plan_ctx)
-        if name != "insert":
+        if name == "insert":
+            unqualify_inserted_columns(tree, plan_ctx)
+        else:
+            check_deleted_names(tree, plan_ctx)
             make_aliases_distinct(tree, plan_ctx)
             refuse_read_target(tree, plan_ctx)
         views = rewrite_view_write(tree, plan_ctx)

@@ -12,7 +12,7 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.write_input import read_batches
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
-from aurora_mysql.sql.bind.target_rows import bind_target_rows
+from aurora_mysql.sql.bind.target_rows import Target, bind_target_rows
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import compile_target_rows
@@ -26,6 +26,7 @@ from aurora_mysql.sql.statements.dml.distinct_targets import (
     plan_distinct,
     write_distinct,
 )
+from aurora_mysql.sql.statements.dml.safe_updates import check_safe_join
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables
@@ -62,7 +63,7 @@ class DeletePlan:
                 start=one.start,
                 has_repeated_rows=is_joined,
             )
-            for one in query.targets
+            for one in _order_children_first(query.targets)
         ]
         #: The statement has a LIMIT, which doesn't count the rows that its own cascades delete.
         self.repeats_search = False
@@ -110,7 +111,7 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     tables = WriteTables(ast, plan_ctx)
     source, names = tables.source, [node.name for node in tables.deleted] or None
     if not is_write_source(source):
-        raise unsupported("DELETE from this source")
+        raise mysql_error(1288, source.alias, "DELETE") if source.alias else unsupported("DELETE from this source")
     effects = Effects.try_find(ast, plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
@@ -123,6 +124,8 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     shared, exclusive = Lock("S", at_read_committed=True), Lock("X", at_read_committed=True, is_required=True)
     locks = LockRules(shared if names else exclusive, shared, {name.lower(): exclusive for name in names or ()})
     rows = bind_target_rows(ast, source, [], plan_ctx, targets=names, state=state)
+    if tables.deleted:
+        check_safe_join(rows)
     query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
     plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))
@@ -130,6 +133,22 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
         limit is not None and state is None and not plan.ignore and _cascades_to_itself(query.targets[0].table)
     )
     return plan
+
+
+def _order_children_first(targets: Sequence[Target]) -> list[Target]:
+    """Put each table after those whose foreign keys would refuse its deletion. A cycle keeps its order."""
+    pending, ordered = list(targets), []
+    while pending:
+        free = (
+            at for at, one in enumerate(pending) if not any(_restricts(other.table, one.table) for other in pending)
+        )
+        ordered.append(pending.pop(next(free, 0)))
+    return ordered
+
+
+def _restricts(child: Table, parent: Table) -> bool:
+    keys = (key for key in child.foreign_keys if key.on_delete not in ("CASCADE", "SET NULL"))
+    return child is not parent and (parent.database, parent.name) in ((key.ref_database, key.ref_table) for key in keys)
 
 
 def _cascades_to_itself(table: Table) -> bool:

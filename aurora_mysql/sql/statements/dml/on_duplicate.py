@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
-from aurora_mysql.sql.bind.write_names import Names, Relation, find_values_argument, is_column_name
+from aurora_mysql.errors import mysql_error
+from aurora_mysql.sql.bind.write_names import Names, Relation, find_values_argument, is_column_name, is_default_call
 from aurora_mysql.sql.bind.written_columns import bind_assigned_column, bind_written_column
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.parentheses import unwrap
@@ -39,7 +40,17 @@ def add_source_tables(names: Names, insert: exp.Expression) -> None:
 
 def _find_readable_source(insert: exp.Expression) -> exp.Select | None:
     query = insert.expression and unwrap(insert.expression)
-    return query if isinstance(query, exp.Select) and not any(map(query.args.get, ("group", "distinct"))) else None
+    return query if isinstance(query, exp.Select) and not query.args.get("group") else None
+
+
+def _keeps_distinct_rows(select: exp.Select, name: exp.Column) -> bool:
+    """Return True if one more select item for `name` can't change which rows DISTINCT removes."""
+    return not select.args.get("distinct") or any(
+        isinstance(item, exp.Star | exp.Column)
+        and item.name.lower() in ("*", name.name.lower())
+        and (item.text("table") in ("", name.table) or not (name.table or (item.is_star and select.args.get("joins"))))
+        for item in (one.unalias() for one in select.expressions)
+    )
 
 
 class ProposedRow:
@@ -57,6 +68,8 @@ class ProposedRow:
         self._extra_items: list[exp.Expression] = []
         self._extra_columns: list[Column] = []
         conflict, alias = insert.args["conflict"], target.alias_or_name
+        if insert.meta.get("row_alias") == alias:
+            plan_ctx.warn_extension(mysql_error(1066, alias))
         nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
         if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):
@@ -76,8 +89,11 @@ class ProposedRow:
     ) -> None:
         names = Names(insert.args["conflict"], plan_ctx)
         existing, row = names.add_table(target), add_row_alias(names, insert, inserted)
-        if any(node.find_ancestor(exp.Query) for node in nodes):
+        select, has_subquery = _find_readable_source(insert), any(node.find_ancestor(exp.Query) for node in nodes)
+        if has_subquery or any(not node.table and existing.find(node.name) for node in nodes):
             add_source_tables(names, insert)
+        sources = [one for one in names.relations if one is not existing and one is not row]
+        if has_subquery:
             for item in insert.args["conflict"].expressions:
                 names.bind(item.expression)
         for node, column in [(node, names.find(node)) for node in nodes]:
@@ -87,10 +103,16 @@ class ProposedRow:
             if row is not None and (relation is row or node.table.lower() == row.alias.lower()):
                 found = row.find(node.name)
                 self._read_proposed(node, found.column.name if found and found.column else node.name)
-            elif relation is not existing and _find_readable_source(insert):
-                if node not in self._extra_items:
-                    self._extra_items.append(node)
-                node.replace(exp.column(f"{_SELECT_PREFIX}{self._extra_items.index(node)}", quoted=True))
+            elif relation is existing:
+                if not node.table and any(source.find(node.name) for source in sources):
+                    plan_ctx.warn_extension(mysql_error(1052, node.name, "field list"))
+            elif select is not None and _keeps_distinct_rows(select, node):
+                self._read_selected(node.parent if is_default_call(node.parent) else node)
+
+    def _read_selected(self, node: exp.Expression) -> None:
+        if node not in self._extra_items:
+            self._extra_items.append(node)
+        node.replace(exp.column(f"{_SELECT_PREFIX}{self._extra_items.index(node)}", quoted=True))
 
     def _read_proposed(self, node: exp.Expression, name: str) -> None:
         node.replace(exp.column(_VALUES_PREFIX + bind_written_column(self._table, name).name, quoted=True))

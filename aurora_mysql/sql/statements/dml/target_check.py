@@ -1,13 +1,13 @@
-"""Reject an UPDATE or DELETE whose subqueries read the table that it changes, or that sql_safe_updates forbids."""
+"""Checks the names of the targets of a write, and that its subqueries don't read them."""
 
 from __future__ import annotations
 
 from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
-from aurora_mysql.sql.bind.clauses.from_clause import resolve_table
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.parse.trees import list_nodes
+from aurora_mysql.sql.statements.dml.write_tables import WriteTables
 
 
 def is_write_source(node: exp.Expression) -> bool:
@@ -30,7 +30,7 @@ def refuse_read_target(tree: exp.Expression, plan_ctx: PlanContext) -> None:
         if table.parent_select is None:
             if table.alias or table.name not in top_level:
                 top_level[table.alias_or_name] = table
-        elif table.parent_select.find_ancestor(exp.From, exp.Join, exp.CTE) is None:
+        elif is_read_by_subquery(table):
             read.add((table.db or plan_ctx.database, table.name))
     if len(top_level) == 1:
         changed = list(top_level)
@@ -43,16 +43,43 @@ def refuse_read_target(tree: exp.Expression, plan_ctx: PlanContext) -> None:
             raise mysql_error(1093, name)
 
 
-def check_safe_update(tree: exp.Expression, plan_ctx: PlanContext) -> None:
-    """Raise 1175 for a single-table UPDATE or DELETE that has neither an indexed condition nor a LIMIT."""
-    source, where, limit = tree.this, tree.args.get("where"), tree.args.get("limit")
-    if not isinstance(source, exp.Table) or source.args.get("joins") or tree.args.get("tables"):
-        return
-    if limit is not None:
-        return
-    if where is None:
-        raise mysql_error(1175)
-    # MySQL also searches an index for conditions such as `id <> 0`, which the access planner leaves to a scan.
-    leading = {index.parts[0].column.lower() for index in resolve_table(source, plan_ctx).indexes}
-    if not any(column.name.lower() in leading for column in where.find_all(exp.Column)):
-        raise mysql_error(1175)
+def is_read_by_subquery(table: exp.Table) -> bool:
+    """Return True if a subquery of an UPDATE or DELETE reads `table`, outside its joins, derived tables and CTEs."""
+    node: exp.Expr | None = table.parent_select
+    while node is not None and not isinstance(node, exp.From | exp.Join | exp.CTE):
+        if isinstance(node.parent, exp.Update | exp.Delete):
+            return node.arg_key not in ("this", "using")
+        node = node.parent
+    return False
+
+
+def check_deleted_names(tree: exp.Expression, plan_ctx: PlanContext) -> None:
+    """Check that each target of a multi-table DELETE names one of its tables. Raises 1046, 1066, 1109.
+
+    MySQL looks for a name without a database only in the current one. A table of another database gives a warning.
+    """
+    tables = WriteTables(tree, plan_ctx)
+    for target in tables.deleted:
+        node, database = tables.find_deleted(target), target.text("db") or plan_ctx.database
+        error = mysql_error(1109, target.name, "MULTI DELETE") if database else mysql_error(1046)
+        if node is None:
+            named = tables.list_named(target.name)
+            homes = [plan_ctx.database if one.alias else tables.get_database(one) for one in named]
+            raise mysql_error(1066, target.name) if database and homes.count(database) > 1 else error
+        if not tables.is_stored(node):
+            continue
+        is_elsewhere = tables.get_database(node) != database
+        if is_elsewhere and target.text("db"):
+            raise error
+        if not database or (target.text("db") if node.alias else is_elsewhere):
+            plan_ctx.warn_extension(error)
+
+
+def unqualify_inserted_columns(tree: exp.Expression, plan_ctx: PlanContext) -> None:
+    """Remove the table from the names in an INSERT's list of columns. Raises 1054 if it is not the target."""
+    for name in list(tree.this.expressions) if isinstance(tree.this, exp.Schema) else ():
+        if isinstance(name, exp.Column):
+            target = tree.this.this
+            if name.table != target.name or name.db not in ("", target.db or plan_ctx.database):
+                raise mysql_error(1054, ".".join(part.name for part in name.parts), "field list")
+            name.replace(name.this)

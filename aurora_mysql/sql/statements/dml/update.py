@@ -41,6 +41,7 @@ from aurora_mysql.sql.statements.dml.distinct_targets import (
     write_distinct,
 )
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
+from aurora_mysql.sql.statements.dml.safe_updates import check_safe_join
 from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.write_tables import filter_stored_relations
@@ -196,7 +197,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     """
     source = ast.this
     if not is_write_source(source):
-        raise unsupported("UPDATE of this target")
+        raise mysql_error(1288, source.alias, "UPDATE") if source.alias else unsupported("UPDATE of this target")
     extras: list[exp.Expression] = []
     effects = Effects.try_find(ast, plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
@@ -262,6 +263,8 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     shared = Lock("S", at_read_committed=bool(joins))
     written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)
     rows = bind_target_rows(ast, source, extras, plan_ctx, targets=list(targets), state=state)
+    if joins:
+        check_safe_join(rows)
     query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in targets}))
     width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
     stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.model import View
+from aurora_mysql.catalog.model import Table, View
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.write_names import (
     Names,
@@ -28,7 +28,7 @@ from aurora_mysql.sql.statements.dml.insert import InsertPlan, get_row_values
 from aurora_mysql.sql.statements.dml.on_duplicate import add_row_alias, add_source_tables
 from aurora_mysql.sql.statements.dml.privileges import record_write_privileges
 from aurora_mysql.sql.statements.dml.table_aliases import iter_table_nodes, point_to_alias, use_table_name
-from aurora_mysql.sql.statements.dml.target_check import is_write_source
+from aurora_mysql.sql.statements.dml.target_check import is_read_by_subquery, is_write_source
 from aurora_mysql.sql.statements.dml.update import UpdatePlan
 from aurora_mysql.sql.statements.dml.view_definition import FlattenedView, flatten_view, list_merged_names
 from aurora_mysql.sql.statements.dml.write_tables import WriteTables, filter_stored_relations
@@ -58,7 +58,7 @@ def _list_subquery_tables(tree: exp.Expression, plan_ctx: PlanContext) -> list[t
     """Return the tables that subqueries read without materializing them, each with True if through a view."""
     reads = []
     for node in () if isinstance(tree, exp.Insert) else tree.find_all(exp.Table):
-        if node.parent_select is not None and not node.parent_select.find_ancestor(exp.From, exp.Join, exp.CTE):
+        if is_read_by_subquery(node):
             view = _find_view(node, plan_ctx)
             names = list_merged_names(view, plan_ctx.catalog) if view else [(node.db or plan_ctx.database, node.name)]
             reads += [(name, view is not None) for name in names]
@@ -76,13 +76,19 @@ def add_view_checks(plan: Plan, changed: list[FlattenedView], plan_ctx: PlanCont
     """Add the CHECK OPTIONs of single-table views to `plan`. Those of a join view are part of its query."""
     for flat in changed:
         if isinstance(plan, InsertPlan):
-            plan.writer.view = flat.name
+            plan.writer.view, plan.writer.hides_id = flat.name, _hides_id(flat, plan.table)
         if isinstance(plan, InsertPlan | UpdatePlan) and not flat.is_join:
             (table,) = flat.tables
             writer = plan.writer if isinstance(plan, InsertPlan) else plan.by_alias[table.alias].writer
             for view, condition in flat.checks:
                 check = use_table_name(condition.copy(), table.alias, table.name)
                 writer.add_view_check(f"{view.database}.{view.name}", check, plan_ctx)
+
+
+def _hides_id(flat: FlattenedView, table: Table) -> bool:
+    aliases = {node.alias for node in flat.tables if node.name == table.name}
+    shown = {one.name.lower() for one in flat.columns.values() if isinstance(one, exp.Column) and one.table in aliases}
+    return any(column.auto_increment and column.name.lower() not in shown for column in table.user_columns)
 
 
 def _find_view(node: exp.Table, plan_ctx: PlanContext) -> View | None:

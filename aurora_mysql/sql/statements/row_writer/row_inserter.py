@@ -78,7 +78,8 @@ class RowInserter(RowWriter):
 
     def build_result(self) -> Ok:
         ctx, first_id = self.ctx, self.counts.first_id
-        ctx.last_insert_id = first_id or ctx.last_insert_id
+        if first_id and not self.writer.hides_id:
+            ctx.last_insert_id = first_id
         return Ok(*self.native.summarize_insert(self._several, len(ctx.warnings), ctx.id_from_function))
 
     async def _on_reserve_ids(self, writer: TableWriter, count: int) -> Rows:

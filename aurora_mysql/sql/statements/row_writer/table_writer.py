@@ -54,6 +54,8 @@ class TableWriter:
     checks_postgresql_types = True
     #: The view ("database.name") through which the statement inserts, or ''.
     view = ""
+    #: That view lacks the AUTO_INCREMENT column, so the statement doesn't change LAST_INSERT_ID().
+    hides_id = False
 
     def __init__(
         self, table: Table, plan_ctx: PlanContext, *, fires_triggers: bool = True, builds_rows: bool = True

@@ -22,9 +22,11 @@ from aurora_mysql.sql.bound_tree.queries import BoundSelect
 from aurora_mysql.sql.bound_tree.tree import Run
 from aurora_mysql.sql.compiler.compiled_query import TargetQuery
 from aurora_mysql.sql.compiler.queries import BoundStatement, compile_target_rows
+from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.functions.aggregates import contains_aggregate, contains_window
 from aurora_mysql.sql.lower.rows.attempt import Found
+from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.effects_mark import EffectsMark
@@ -69,6 +71,27 @@ def choose_lock_rules(ast: exp.Expression, clause: LockClause | None, *, locks_a
     on_conflict: Literal["Wait", "Fail", "Skip"] = "Skip" if clause.skip_locked else "Fail" if clause.nowait else "Wait"
     named = Lock(clause.mode, on_conflict, at_read_committed=True, is_required=True)
     return LockRules(implied if clause.of else named, implied, {alias.lower(): named for alias in clause.of})
+
+
+def mark_unlocked_tables(statement: BoundStatement, rules: LockRules | None) -> BoundStatement:
+    """Make the tables that a locking clause leaves out use the read view, as in InnoDB. Return `statement`."""
+    if rules is not None:
+        for source, lock in rules.assign(statement.query.row_form, statement.queries.context.table_sources).items():
+            source.reads_view = lock.mode is None and not source.table.temporary
+    return statement
+
+
+def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
+    """Return True for a query with ``WHERE 1 = 0`` or the like, with which clients ask for the columns of tables."""
+    if (where := ast.args.get("where")) is None or not ast.args.get("from_"):
+        return False
+    test = unwrap(where.this)
+    operands = [test.this, test.expression] if isinstance(test, exp.EQ | exp.NEQ) else [test]
+    if not all(isinstance(one, exp.Boolean) or (isinstance(one, exp.Literal) and one.is_int) for one in operands):
+        return False
+    plan_ctx.pin_literals(test)
+    left, right, *_ = *(int(one.this) for one in operands), 0
+    return (left == right) != isinstance(test, exp.EQ) and all(one is ast for one in ast.find_all(exp.Query))
 
 
 def find_rows_to_lock(ast: exp.Select, statement: BoundStatement, clause: LockClause) -> TargetQuery | None:

@@ -19,7 +19,7 @@ from aurora_mysql.sql.functions.aggregates import call_name
 from aurora_mysql.sql.parse.joins import list_joins
 from aurora_mysql.sql.parse.parentheses import unwrap
 from aurora_mysql.sql.parse.parser import substitute_literals
-from aurora_mysql.sql.plan.locks import LockRules
+from aurora_mysql.sql.plan.locks import Lock, LockRules
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.run.literal_variants import LiteralVariants
 from aurora_mysql.sql.run.row_query import RowQuery
@@ -29,7 +29,9 @@ from aurora_mysql.sql.statements.select.locking import (
     choose_lock_rules,
     find_rows_to_lock,
     lock_clause_of,
+    mark_unlocked_tables,
     reads_all_rows,
+    reads_no_rows,
 )
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 from aurora_mysql.sql.statements.select.materialized_subqueries import MaterializingPlan, plan_materialized_subqueries
@@ -84,11 +86,14 @@ def _find_lock_rules(
 
 
 def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement | None, *, for_write: bool) -> Plan:
-    """Plan a query. If it takes locks, it reads the newest rows of all its tables."""
+    """Plan a query. If it takes locks, it reads the newest rows of the tables that it locks."""
     clause, into = lock_clause_of(ast), take_into_names(ast)
     if into:
         ast.meta[EXACT] = True
     rules = _find_lock_rules(ast, clause, plan_ctx, for_write=for_write)
+    clause_rules = None if clause is None else rules
+    if rules is None and reads_no_rows(ast, plan_ctx):
+        rules = LockRules(Lock(), Lock())  # InnoDB opens no read view for it
     latest = rules is not None
     count_all = counts_all_rows(ast)
     is_plain = clause is None and not into and not latest and state is None
@@ -98,12 +103,12 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     skipping = False
     if clause is not None and clause.skip_locked and isinstance(ast, exp.Select):
         # The row executor runs the query as it is written. For DuckDB, it is rewritten to leave out the skipped rows.
-        written = bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx)
+        written = mark_unlocked_tables(bind_statement(plan_ctx.track_temporary(ast.copy()), plan_ctx), rules)
         if rules is not None and state is None:
             locks = compile_statement(written, for_rows=not count_all, locks=rules).locks
         elif rules is not None and state is not None and state.has_calls:
             copy, own_state = plan_ctx.track_temporary(ast.copy()), plan_ctx.track_temporary(replace(state))
-            divided = bind_statement(copy, plan_ctx, state=own_state)
+            divided = mark_unlocked_tables(bind_statement(copy, plan_ctx, state=own_state), rules)
             locks = compile_statement(divided, for_rows=not count_all, locks=rules).locks
         skipping, rules, limits_locks = True, None, not reads_all_rows(ast)
         if (locked := find_rows_to_lock(ast, written, clause)) is not None:
@@ -112,6 +117,7 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     if state is not None:
         state.hidden_items = hidden
     statement = bind_statement(ast, plan_ctx, state=state, runs_calls_first=rules is None and state is None)
+    mark_unlocked_tables(statement, clause_rules)
     if clause is not None and not skipping and isinstance(ast, exp.Select):
         locked = find_rows_to_lock(ast, statement, clause)
     # A retry of an optimistic query would repeat the work that precedes it, such as locking.

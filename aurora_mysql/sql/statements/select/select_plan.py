@@ -222,6 +222,7 @@ class SelectPlan:
             raise stale
         if stream.is_complete:
             self._record_rows(ctx, params, 0 if stream.first is None else len(stream.first))
+            await self._count_skipped_rows(ctx, tx, params)
             return ResultSet(columns, []) if stream.first is None else EncodedResult(columns, stream.first)
         return EncodedResult(columns, ClosingStream(self._count_rows(ctx, params, aiter(stream)), stream.aclose))
 
@@ -317,12 +318,25 @@ class SelectPlan:
         if first is None or len(first) < STREAM_BATCH_ROWS:
             rows: Any = first or []
             self._record_rows(ctx, params, len(rows))
+            await self._count_skipped_rows(ctx, tx, params)
             return ResultSet(columns, rows)
         return ResultSet(columns, ClosingStream(self._count_rows(ctx, params, batches, first, calls), stream.aclose))
 
     def _record_rows(self, ctx: SessionContext, params: Sequence[Value], count: int) -> None:
         skipped = self.read_offset(params) if count and self.read_offset is not None else None
         self.last_rows, ctx.found_rows = count, count + (skipped or 0)
+
+    async def _count_skipped_rows(self, ctx: SessionContext, tx: Transaction, params: Sequence[Value]) -> None:
+        """Set FOUND_ROWS() after an empty result, which doesn't tell how many rows OFFSET has skipped."""
+        select, has_offset = self.select, self.read_offset is not None and self.read_offset(params)
+        if ctx.found_rows or not has_offset or select.stored_calls or (query := select.lower().skipped_count) is None:
+            return
+        (sql, sources), warning_count = query, len(ctx.warnings)
+        relations = await load_system_tables(select.relations, ctx, self.services, params)
+        values = bind_sources(sources, ctx, tx, params, later=True)
+        result = await run_query(tx, sql, values, tables=select.tables, latest=self.latest, relations=relations)
+        ctx.found_rows = result.rows[0][0]
+        del ctx.warnings[warning_count:]
 
     async def _count_rows(
         self,

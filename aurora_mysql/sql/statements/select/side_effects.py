@@ -57,9 +57,13 @@ def impure_functions(nodes: Iterable[exp.Expression], plan_ctx: PlanContext) -> 
     return [routine for routine in called if routine is not None and not is_pure(routine, plan_ctx.catalog)]
 
 
+def _uses_insert_id(node: exp.Expression) -> bool:
+    return call_name(node) == "last_insert_id"
+
+
 def _stores_insert_id(node: exp.Expression) -> bool:
     """Return True for LAST_INSERT_ID() of a value that may differ between rows, of which the last one counts."""
-    return call_name(node) == "last_insert_id" and not all(isinstance(one, exp.Literal) for one in node.expressions)
+    return _uses_insert_id(node) and not all(isinstance(one, exp.Literal) for one in node.expressions)
 
 
 def has_effects(node: exp.Expression, plan_ctx: PlanContext) -> bool:
@@ -142,6 +146,7 @@ class Effects:
     variables: frozenset[str]
     #: The stateful expressions call an impure function, which may change the result of any other stored function.
     has_calls: bool
+    stores_insert_id: bool = False
 
     @staticmethod
     def try_find(statement: exp.Expression, plan_ctx: PlanContext, *, has_rows: bool = True) -> Effects | None:
@@ -160,19 +165,22 @@ class Effects:
             parts += tests
         functions = impure_functions(parts, plan_ctx)
         shared = _list_variables(functions, plan_ctx)
-        items = statement.expressions if isinstance(statement, exp.Select) else []
-        stores_id = any(_stores_insert_id(part) for item in items for part in pending_nodes(item))
+        id_calls = [part for item in statement.expressions for part in pending_nodes(item) if _uses_insert_id(part)]
+        # The row writer stores the ids of an UPDATE, which is enough unless a value reads them.
+        is_read = isinstance(statement, exp.Select) or not all(call.expressions for call in id_calls)
+        stores_id = is_read and any(map(_stores_insert_id, id_calls))
         if not variables and not stores_id and not (functions and (has_rows or shared)):
             return None
         parts += [one for one in statement.iter_expressions() if one.arg_key in ("group", "having", "order")]
         for call in _list_calls(parts, plan_ctx) if functions else ():
             call.meta[STATEFUL_CALL] = True
         plan_ctx.assigned_variables |= variables | shared
-        return Effects(plan_ctx, frozenset(variables | shared), bool(functions))
+        return Effects(plan_ctx, frozenset(variables | shared), bool(functions), stores_id)
 
     def is_stateful(self, node: exp.Expression) -> bool:
         """Return True if `node`, a value, must be evaluated row by row."""
-        return self.is_stateful_condition(node) or any(map(_stores_insert_id, pending_nodes(node)))
+        depends_on_id = _uses_insert_id if self.stores_insert_id else _stores_insert_id
+        return self.is_stateful_condition(node) or any(map(depends_on_id, pending_nodes(node)))
 
     def is_stateful_condition(self, node: exp.Expression) -> bool:
         """Return True if `node` depends on a variable that changes or has a marked call."""

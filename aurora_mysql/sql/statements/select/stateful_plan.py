@@ -177,6 +177,7 @@ def begin_stateful(
         return PythonFunction(_Subquery(node, reads, plan_ctx, planner), may_wait=True, runs_query=True)
 
     state = StatefulStatement(effects.variables, effects.has_calls, effects.is_stateful, make_loader, conditions)
+    state.stores_insert_id = effects.stores_insert_id
     return plan_ctx.track_temporary(state)
 
 

@@ -11,7 +11,7 @@ use super::candidates::{CandidateCursor, Probe, Step};
 use super::machine::{Cursor, Execution};
 use super::plan::{CursorId, IndexScan, KeyPart, Locking, OnConflict, Search};
 use crate::context::{Attempt, Declined, TableSnapshot, require};
-use crate::ids::TableId;
+use crate::ids::{Lsn, TableId};
 use crate::inverted::ANY_TERM;
 use crate::key::{self, AFTER_PREFIX, OrderedIndex};
 use crate::locks::gaps;
@@ -36,8 +36,8 @@ pub struct SuppliedRows<'a> {
 }
 
 enum Source<'a> {
-    /// The number of the table's snapshot.
-    Stored(usize),
+    /// The number of the table's snapshot, and the LSN of the read view if the cursor reads that.
+    Stored(usize, Option<Lsn>),
     /// Rows with their positions in the index, in ascending order, and whether they are partial.
     Supplied(Vec<(Vec<u8>, StoredRow<'a>)>, bool),
     /// The page has all rows, and the cursor has passed their ranges.
@@ -141,8 +141,15 @@ impl<'a> Execution<'a, '_> {
         };
         let (number, supplied) = (self.state.find_table(table)?, self.state.supplied.take());
         let paused = self.state.paused_union.take().filter(|it| std::ptr::eq(it.cursor.search, search));
+        // As in InnoDB, the view opens only now, and so has the commits for which earlier searches have waited.
+        let reads_view = lock.reads_view && !self.state.choices.is_dry_run();
+        let view_lsn = if reads_view { context.open_lasting_view()? } else { None };
         if !is_skipped && !search.inverted.is_empty() {
-            let mut cursor = open(&search.scans[0], Source::Candidates(self.open_inverted(search)?), Vec::new());
+            let snapshot = self.get_snapshot_at(number, view_lsn)?;
+            let newest = self.state.snapshots[number].replace(snapshot);
+            let candidates = self.open_inverted(search);
+            self.state.snapshots[number] = newest;
+            let mut cursor = open(&search.scans[0], Source::Candidates(candidates?), Vec::new());
             self.lock_terms(&mut cursor)?;
             return Ok(Some(cursor));
         }
@@ -155,7 +162,7 @@ impl<'a> Execution<'a, '_> {
             rows = self.extend_union(paused.scan, paused.cursor, paused.rows)?;
         }
         for (at, scan) in search.scans.iter().enumerate().skip(first_scan).filter(|_| !is_skipped) {
-            let mut cursor = open(scan, Source::Stored(number), self.state.list_ranges(scan)?);
+            let mut cursor = open(scan, Source::Stored(number, view_lsn), self.state.list_ranges(scan)?);
             if !search.backwards {
                 cursor.ranges.reverse();
             }
@@ -178,6 +185,11 @@ impl<'a> Execution<'a, '_> {
         }
         let page = self.state.arena.alloc_slice_copy(&rows);
         Ok(Some(LockingCursor { page, ..open(&search.scans[0], Source::Collected, Vec::new()) }))
+    }
+
+    fn get_snapshot_at(&self, number: usize, view_lsn: Option<Lsn>) -> Attempt<TableSnapshot> {
+        let newest = self.state.snapshots[number].clone().ok_or(Declined::NotInRowStore)?;
+        Ok(TableSnapshot { lsn: view_lsn.unwrap_or(newest.lsn), ..newest })
     }
 
     /// Appends all rows of the cursor of one of a union's scans.
@@ -255,8 +267,8 @@ impl<'a> Execution<'a, '_> {
                 }
                 rows
             }
-            &Source::Stored(number) => {
-                let snapshot: TableSnapshot = self.state.snapshots[number].clone().ok_or(Declined::NotInRowStore)?;
+            &Source::Stored(number, view_lsn) => {
+                let snapshot = self.get_snapshot_at(number, view_lsn)?;
                 // Each uncached page makes the read start again, so it continues with a single row.
                 let rows =
                     self.fetch(&snapshot, index, range, limit, backwards).inspect_err(|_| cursor.page_rows = 1)?;

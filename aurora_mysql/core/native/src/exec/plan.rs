@@ -218,6 +218,8 @@ pub enum Needed {
 pub struct Locking {
     /// `None` for a table that the statement reads without locks.
     pub mode: Option<Mode>,
+    /// The search reads the transaction's read view, if it keeps one, instead of the newest rows.
+    pub reads_view: bool,
     pub on_conflict: OnConflict,
     /// The rows are also locked at the isolation levels that lock no gaps.
     pub at_read_committed: bool,

@@ -98,8 +98,8 @@ impl<'a> Reader<'a> {
             self.rows.data.push(*rest.split_off_first()?);
         };
         let source = body.get(..body.len() - rest.len())?;
-        let is_null =
-            matches!(strip(source, escape), Some(b"N")) || (!is_quoted && !quote.is_empty() && source == b"NULL");
+        let is_null_word = !is_quoted && !quote.is_empty() && self.rows.data.get(start..)? == b"NULL";
+        let is_null = is_null_word || matches!(strip(source, escape), Some(b"N"));
         self.rows.end_cell(if is_null { CellKind::Null } else { CellKind::Text });
         Some(end)
     }

@@ -8,6 +8,7 @@ from aurora_mysql.catalog.collations.keys import is_language_collation, pads_spa
 from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_collation, quote
 from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, Table
 from aurora_mysql.catalog.values.wide_decimal import is_wide
+from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
 from aurora_mysql.sql.bound_tree.analysis import has_random_sequence
 from aurora_mysql.sql.bound_tree.queries import (
     BoundJoin,
@@ -19,6 +20,7 @@ from aurora_mysql.sql.bound_tree.queries import (
     SystemTableRead,
     list_tables,
 )
+from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.lower.duckdb import operators
 from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_document, text_literal
 from aurora_mysql.sql.lower.duckdb.facts import WARN
@@ -105,9 +107,11 @@ def _lower_stored_table(lowering: Lowering, stored: StoredTable, alias: str) -> 
         names.columns[column] = ColumnSql(
             f"{alias}.{c.sql}", c.collated, c.key_sql and f"{alias}.{c.key_sql}", one_case
         )
+    source = stored.relation.source
+    name = ViewedTable(table).name if isinstance(source, TableSource) and source.reads_view else table.physical_name
     if stored.partitions is None:
-        return table.physical_name
-    return f"(SELECT * FROM {table.physical_name} AS {alias} WHERE {lowering.lower_condition(stored.partitions)})"
+        return name
+    return f"(SELECT * FROM {name} AS {alias} WHERE {lowering.lower_condition(stored.partitions)})"
 
 
 def _lower_json_table(lowering: Lowering, table: JsonTable) -> QuerySql:

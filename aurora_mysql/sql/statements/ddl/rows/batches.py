@@ -22,8 +22,8 @@ from aurora_mysql.engine.rows.arrow_rows import ArrowLayout, arrow_array, arrow_
 from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.engine.rowstore.layout import select_column
 from aurora_mysql.engine.rowstore.value_sizes import measure_long_strings
+from aurora_mysql.engine.transaction.arrow_results import rebuild_duckdb_error
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
-from aurora_mysql.engine.transaction.queries import rebuild_duckdb_error
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.column_rows import ColumnRows
 from aurora_mysql.redo.record import KeyValues, Row

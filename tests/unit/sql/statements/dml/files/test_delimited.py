@@ -21,6 +21,7 @@ CASES = [
     (CSV, '"line\none",2\n"",""\n', [["line\none", "2"], ["", ""]]),
     (CSV, "a,NULL\n", [["a", None]]),
     (CSV, '"NULL",\\N\n', [["NULL", None]]),
+    (CSV, "N\\ULL,NULLS\n", [[None, "NULLS"]]),
     (CSV, 'a"b,c\n"open,1\n', [['a"b', "c"], ['"open,1\n']]),
     (PREFIXED, 'xxx"a",1\r\nsome xxxb,2\r\nno\r\n', [['"a"', "1"], ["b", "2"]]),
     (Delimiters(field_end="||", line_end="END"), "a||b|c END||ENDx||y", [["a", "b|c "], ["", ""], ["x", "y"]]),
