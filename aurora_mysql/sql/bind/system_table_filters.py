@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from sqlglot import exp
 
+from aurora_mysql.engine.transaction.read_view import take_view
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree.effects import NameSource, SystemTableUse
@@ -98,7 +99,9 @@ def _build_filter(use: SystemTableUse, ctx: SessionContext, params: Sequence[Val
 async def refresh_system_table(
     use: SystemTableUse, ctx: SessionContext, services: InstanceServices, params: Sequence[Value] | None
 ) -> None:
-    """Update the cached values that :func:`read_system_table` will return."""
+    """Update the cached values that :func:`read_system_table` will return, and open the read view if it should."""
+    if use.opens_view and (tx := ctx.transaction) is not None and tx.has_lasting_view:
+        await take_view(tx)
     for name in use.cached_columns:
         await use.relation.refreshes[name](ctx, services, _build_filter(use, ctx, params))
 
@@ -123,14 +126,11 @@ def make_loader(use: SystemTableUse, services: InstanceServices) -> PythonFuncti
             raise RestartInDuckDB  # the filter of names needs the whole statement
         return run.params
 
-    def load(run: Run) -> list[tuple[Value, ...]]:
+    async def load(run: Run) -> list[tuple[Value, ...]]:
+        await refresh_system_table(use, run.ctx, services, get_params(run))
         rows = read_system_table(use, run.ctx, services, get_params(run))
         if len(rows) > _MAX_LOADED_ROWS:
             raise RestartInDuckDB
         return list(map(tuple, rows))
 
-    async def refresh_and_load(run: Run) -> list[tuple[Value, ...]]:
-        await refresh_system_table(use, run.ctx, services, get_params(run))
-        return load(run)
-
-    return PythonFunction(refresh_and_load, may_wait=True) if use.cached_columns else PythonFunction(load)
+    return PythonFunction(load, may_wait=True)

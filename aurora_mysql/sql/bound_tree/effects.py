@@ -27,6 +27,8 @@ class SystemTableUse:
     names: dict[str, NameSource] = field(default_factory=dict)
     #: The columns of `SystemTable.refreshes` that the query may read.
     cached_columns: Sequence[str] = ()
+    #: MySQL keeps these rows in InnoDB tables, so reading them opens the transaction's read view.
+    opens_view: bool = False
 
 
 @dataclass(slots=True)

@@ -41,11 +41,12 @@ MINIMUMS = {
     "snapshot_after_ddl": (0.25, 0),
     "snapshot_after_errors": (0.3, 0),
     "table_locks": (0.25, 0),
+    "unlocked_tables": (0.55, 0),
 }
 #: The other scripts run only with ``--exhaustive``.
 DEFAULT_SCRIPTS = {
     "event_loop": ("deadlocks", "deleted_rows", "gap_waiters", "gaps", "lock_queues", "locking", "savepoints"),
-    "worker": ("deadlocks", "lock_queues", "reads_of_values", "savepoints"),
+    "worker": ("deadlocks", "lock_queues", "reads_of_values", "savepoints", "unlocked_tables"),
 }
 
 

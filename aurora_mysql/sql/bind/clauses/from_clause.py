@@ -248,6 +248,7 @@ class FromClause:
         use.cached_columns = [name for name in table.refreshes if may_read_column(node.root(), name)]
         # The other tables describe running statements, among which a statement must see itself.
         if any(table is other for other in services.system_tables.catalog_tables.values()):
+            use.opens_view = True
             source = SuppliedSource(alias, make_loader(use, services), len(columns))
         return _leaf(SystemTableRead(Relation(alias, database, columns, source=source), use))
 

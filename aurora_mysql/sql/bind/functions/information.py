@@ -8,7 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from aurora_mysql.errors import MySQLError, mysql_error, unsupported
+from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
 from aurora_mysql.sql.bind.operations.variables import bind_session_value
@@ -153,6 +153,4 @@ def _bind_values(binder: Binder, e: FunctionCall) -> BoundExpr:
     """VALUES() is NULL outside ON DUPLICATE KEY UPDATE, whose planner replaces it."""
     if len(e.args) != 1 or e.args[0].is_literal:
         raise mysql_error(1064, "", 1)
-    message = "'VALUES function' is deprecated and will be removed in a future release."
-    binder.context.warn_extension(MySQLError(1681, "HY000", message))
     return binder.bind(exp.Null(), Scope())

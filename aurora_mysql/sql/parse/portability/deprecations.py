@@ -21,6 +21,8 @@ def _always(warning: FormWarning) -> Rule:
 
 
 def _values(tokens: TokenWindow) -> FormWarning | None:
+    if tokens[1] == "(" and tokens[-1] != "(" and tokens.type in ("SELECT", "UPDATE", "DELETE"):
+        return _deprecated("'VALUES function'")
     is_call = tokens[1] == "(" and tokens.type == "INSERT" and tokens.follows_upsert
     return _deprecated("'VALUES function'", "a row alias (VALUES (...) AS alias)") if is_call else None
 
