@@ -47,7 +47,7 @@ LOCATE_START = Parameter("BIGINT")
     "locate",
     args=(STRING, STRING, LOCATE_START, CASE_SENSITIVE),
     returns=types.INT,
-    compares=slice(2),
+    compares=slice(1, 2),
     bytewise=slice(1, 2),
     syntax={exp.StrPosition: ("substr", "this")},
 )
@@ -102,11 +102,9 @@ def find_search_collation(settings: SessionSettings, args: Sequence[Typed]) -> s
 
 
 def find_locate_collation(settings: SessionSettings, args: Sequence[Typed]) -> str:
-    """Return the collation of LOCATE, which prefers that of the searched string."""
-    collation, (needle, haystack) = find_search_collation(settings, args), args[:2]
-    if collation != "binary" and not needle.explicit and not haystack.is_literal:
-        return haystack.type.collation or collation
-    return collation
+    """Return the collation of LOCATE, which is that of the searched string."""
+    t = args[1].type
+    return "binary" if t.kind == "binary" else t.collation or settings.collation_connection
 
 
 def is_sensitive_language(collation: str) -> bool:
@@ -114,7 +112,7 @@ def is_sensitive_language(collation: str) -> bool:
     return is_case_sensitive(collation) and is_language_collation(collation)
 
 
-declare("instr", args=(STRING, STRING), returns=types.INT, compares=ALL, bytewise=FIRST)
+declare("instr", args=(STRING, STRING), returns=types.INT, compares=FIRST, bytewise=FIRST)
 
 
 @builtin("find_in_set", args=(STRING, STRING, CASE_SENSITIVE), returns=types.INT, compares=ALL, bytewise=ALL)

@@ -133,8 +133,8 @@ def _define_computed_column(run: DdlRun, output: OutputColumn, *, nullable: bool
 
 def _to_column_spec(run: DdlRun, output: OutputColumn, *, nullable: bool) -> ColumnSpec:
     column, table = output.column, output.table
-    if (column is None or table is None) and output.origin is not None and output.origin.source is not None:
-        column, table = output.origin.source  # through a view or derived table
+    if (column is None or table is None) and output.origin and output.origin.is_materialized and output.origin.source:
+        column, table = output.origin.source  # In MySQL, only a merged view's column loses its default.
     if column is None or table is None:
         return _define_computed_column(run, output, nullable=nullable)
     spec = ColumnSpec(

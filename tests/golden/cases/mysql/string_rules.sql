@@ -20,3 +20,4 @@ SELECT COUNT(*) n FROM (SELECT name FROM earlier UNION SELECT name FROM later UN
 SELECT COUNT(*) n FROM later WHERE name IN (SELECT name COLLATE utf8mb4_0900_ai_ci FROM earlier);
 SELECT COUNT(*) n FROM later WHERE exact IN (SELECT name FROM modern);
 SELECT FIELD('fuss', exact) a, FIELD(exact, 'hand' COLLATE utf8mb4_0900_ai_ci) b, FIELD(name, 'x', CAST('HAND' AS BINARY)) c, '5%' LIKE '5\%' ESCAPE NULL d FROM later ORDER BY name;
+SELECT INSTR(name, 'H' COLLATE utf8mb4_bin) a, LOCATE(x'48', name) b, LOCATE(exact, 'a hand') c, LOCATE(name, exact) d FROM later ORDER BY name;
