@@ -91,7 +91,7 @@ def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
         return False
     plan_ctx.pin_literals(test)
     left, right, *_ = *(int(one.this) for one in operands), 0
-    return (left == right) != isinstance(test, exp.EQ) and all(one is ast for one in ast.find_all(exp.Query))
+    return (left == right) != isinstance(test, exp.EQ) and len(list(ast.find_all(exp.Query))) == 1
 
 
 def find_rows_to_lock(ast: exp.Select, statement: BoundStatement, clause: LockClause) -> TargetQuery | None:

@@ -39,7 +39,7 @@ SCRIPTS: dict[str, Script] = {
         ("ann", "CREATE VIEW own.ids AS SELECT id FROM own.item", None),
         ("ann", "UPDATE own.ids RIGHT JOIN shop.item USING (id) SET id = 2", 1142),
         ("ann", "UPDATE shop.item, own.item SET `item#1`.id = 2", 1142),
-        ("ann", "DELETE `item#1` FROM shop.item, own.item", 1142),
+        ("ann", "DELETE `item#1` FROM shop.item, own.item", 1046),
     ],
     "a write reads only the granted columns of a view": [
         ("admin", "GRANT UPDATE, SELECT (id) ON shop.listed TO ann", None),
