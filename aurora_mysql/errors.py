@@ -189,6 +189,7 @@ ERRORS: dict[int, tuple[str, str]] = {
         " a possible OS-dependent bug",
     ),
     1136: ("21S01", "Column count doesn't match value count at row %d"),
+    1137: ("HY000", "Can't reopen table: '%s'"),
     1138: ("22004", "Invalid use of NULL value"),
     1139: ("42000", "Got error '%s' from regexp"),
     1140: (
@@ -692,6 +693,7 @@ ERRORS: dict[int, tuple[str, str]] = {
         "generated column or has an expression as default value.",
     ),
     3768: ("HY000", "Default value expression of column '%s' cannot refer to an auto-increment column."),
+    3854: ("HY000", "Cannot convert string '%s' from %s to %s"),
     3855: ("HY000", "Column '%s' has a partitioning function dependency and cannot be dropped or renamed."),
     3835: ("HY000", "GRANT ... AS is currently supported only for global privileges."),
     3836: (

@@ -47,6 +47,8 @@ class BindContext:
     node_count: int = 0
     #: Some expression assigns a user variable.
     has_assignment: bool = False
+    #: The statement has a COLLATE or a hexadecimal literal that is not ASCII, so MySQL may refuse to mix its strings.
+    may_mix_strings: bool = False
     #: The statement has a recursive CTE.
     recursive: bool = False
     #: Only the row forms are used, so no result column needs the value of a literal.

@@ -29,6 +29,7 @@ from aurora_mysql.sql.bind.row_forms.single_node import compute_in_duckdb
 from aurora_mysql.sql.bind.rules import RULES, binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
+from aurora_mysql.sql.bind.string_mixes import find_refused_mix
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form, relabel
 from aurora_mysql.sql.bound_tree.operators import BoundArithmetic, BoundCase, BoundSubquery
@@ -79,6 +80,9 @@ class ExpressionBinder:
         e.has_literals = self._literal_count > literal_count
         if e.operation in _NUMERIC_OPERATIONS and any(arg.type.is_geometry for arg in e.args):
             self.context.warn_extension(mysql_error(1210, _SYMBOLS.get(e.operation, e.operation)))
+        may_mix = (self.context.may_mix_strings or e.type.conflict) and len(e.args) > 1
+        if may_mix and (error := find_refused_mix(e, self.context.settings.character_set_connection)):
+            self.context.warn_extension(error)
         if e.args and self.context.plan_ctx.placeholders:
             _note_numeric_placeholders(self.context.plan_ctx, e)
         if self.state is not None:

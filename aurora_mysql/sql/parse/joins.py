@@ -12,6 +12,9 @@ from sqlglot import exp
 
 from aurora_mysql.sql.parse.trees import list_nodes
 
+#: The meta key of a join in the flat list whose condition, in MySQL, can't see the tables before the last comma.
+FOLLOWS_COMMA = "follows_comma"
+
 
 def is_comma(join: exp.Expression) -> bool:
     return not any(map(join.args.get, ("kind", "side", "method", "on", "using")))
@@ -87,6 +90,8 @@ def _nest_after_commas(owner: exp.Expression) -> None:
             comma.this.set("joins", [*(comma.this.args.get("joins") or ()), *rest])
         else:
             joins += rest
+            for join in rest:
+                join.meta[FOLLOWS_COMMA] = True
     owner.set("joins", joins)
 
 

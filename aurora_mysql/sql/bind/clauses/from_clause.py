@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
 from sqlglot import exp
@@ -33,6 +34,7 @@ from aurora_mysql.sql.context.required_privileges import get_security_context, i
 from aurora_mysql.sql.context.services import SystemTable
 from aurora_mysql.sql.parse.bare_calls import parse_stored_view
 from aurora_mysql.sql.parse.hints import FIXED_ORDER
+from aurora_mysql.sql.parse.joins import FOLLOWS_COMMA, is_comma
 from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.util.memoize import identity_cache
@@ -144,6 +146,13 @@ def bind_stored_table(context: BindContext, table: Table, alias: str, hints: Ind
     return StoredTable(Relation(alias, table.database, columns, table, source=source), table)
 
 
+def _warn_if_reopened(context: BindContext, node: exp.Table, table: Table, alias: str) -> None:
+    """Warn about a second use of a temporary table. With the same alias, it may be one use that is bound again."""
+    others = [one.alias for one in context.table_sources if one.table.id == table.id and one.alias != alias]
+    if others and node.root().find(exp.CTE) is None:  # MySQL doesn't open the tables of an unused CTE.
+        context.warn_extension(mysql_error(1137, others[0]))
+
+
 def _allow_irregular(t: types.SqlType, irregular: Irregular) -> types.SqlType:
     if t.zero and irregular & Irregular.DATES:
         return replace(t, zero=2)
@@ -162,8 +171,12 @@ class FromClause:
         hints = {} if source is None else source.meta
         self._is_straight = FIXED_ORDER in hints
         tree = None if source is None else self.factor(source, None)
+        hidden: Sequence[Relation] = ()
         for join in joins:
-            tree = self.join(tree, join)
+            # In a subquery, MySQL may find the name of a hidden column in an outer query.
+            if tree is not None and self.scope.parent is None and is_comma(join):
+                hidden = tree.relations
+            tree = self.join(tree, join, hidden if hidden and FOLLOWS_COMMA in join.meta else ())
         if tree is None:
             return None
         if isinstance(tree.row_form, Join) and not self._is_straight:
@@ -227,6 +240,8 @@ class FromClause:
                 with plan_ctx.needs.use_context(actor.enter_view(source)):
                     tree = self.view(source, alias)
             else:
+                if source.temporary:
+                    _warn_if_reopened(self.context, node, source, alias)
                 tree = _leaf(bind_stored_table(self.context, source, alias, bind_index_hints(source, node)))
         if node.args.get("partition") is not None:
             self.restrict_to_partitions(tree, node)
@@ -296,7 +311,8 @@ class FromClause:
 
     # --- joins -----------------------------------------------------------------------------------------------
 
-    def join(self, left: JoinTree | None, node: exp.Join) -> JoinTree | None:
+    def join(self, left: JoinTree | None, node: exp.Join, hidden: Sequence[Relation] = ()) -> JoinTree | None:
+        """Join a table to `left`. Warn if the condition reads the tables that are `hidden` from it in MySQL."""
         # A lateral table can't depend on the nullable side of a join.
         right = self.factor(node.this, left) if node.side != "RIGHT" else self._non_lateral_factor(node.this, left)
         if left is None or right is None:
@@ -316,6 +332,7 @@ class FromClause:
             star=left.star + right.star,
             merged={**left.merged, **right.merged},
             clause="on clause",
+            found=set() if hidden else None,
         )
         for relation in left.relations + right.relations:
             both.add(relation)
@@ -323,6 +340,7 @@ class FromClause:
         names = [name.name for name in using] if using else _common_names(left, right) if natural else []
         pairs = [(_find_column(left, name), _find_column(right, name)) for name in names]
         if natural or using:
+            _warn_if_ambiguous(self.context, names, left, right)
             join.using = [(bind_column(self.context, a), bind_column(self.context, c)) for a, c in pairs]
             tests = [self._equate(a, c) for a, c in join.using]
             if pairs and self.context.found_names is not None:
@@ -334,6 +352,8 @@ class FromClause:
         elif on is not None:
             join.on, test = self.queries.binder.bind_condition(on, both)
             tests = [test]
+            for name in (f"{r.alias}.{c.name}" for r in hidden for c in r.columns if c in (both.found or ())):
+                self.context.warn_extension(mysql_error(1054, name, "on clause"))
         sides = (right.row_form, left.row_form) if side == "RIGHT" else (left.row_form, right.row_form)
         row_form = Join(*sides, tuple(tests), is_outer=bool(side), is_straight=self._is_straight or "STRAIGHT" in kind)
         self.scope.joins.append(JoinCondition(both, on, pairs, optional))
@@ -378,6 +398,14 @@ def _find_column(tree: JoinTree, name: str) -> RelationColumn:
     if (column := Scope(relations=tree.relations, merged=tree.merged, clause="from clause").find(name, "", "")) is None:
         raise mysql_error(1054, name, "from clause")
     return column
+
+
+def _warn_if_ambiguous(context: BindContext, names: list[str], *sides: JoinTree) -> None:
+    """Warn about a join column that one side has twice. The common column of an earlier join is used here."""
+    for side in sides:
+        for name in side.merged.keys() & map(str.lower, names):
+            if sum(column.name.lower() == name for column in side.star) > 1:
+                context.warn_extension(mysql_error(1052, name, "from clause"))
 
 
 def _common_names(left: JoinTree, right: JoinTree) -> list[str]:

@@ -39,6 +39,9 @@ def bind_json_table(binder: Binder, node: exp.JSONTable, alias: str, scope: Scop
     columns: list[tuple[str, SqlType]] = []
     specification = [node.args["path"].name, _columns(node.args["schema"], columns, context.settings)]
     check_column_names([name for name, _ in columns], len(columns))
+    for name, _ in columns:
+        if name.endswith(" "):
+            context.warn_extension(mysql_error(1166, name))
     relation = Relation(alias, "", [RelationColumn(name, t) for name, t in columns], source=tree.Source(alias))
     return JsonTable(relation, binder.bind(node.this, scope), specification, is_lateral=bool(scope.relations))
 

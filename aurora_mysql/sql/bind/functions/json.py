@@ -72,13 +72,19 @@ def _bind_json_value_with_clauses(binder: Binder, node: exp.Anonymous, scope: Sc
 
 def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) -> MySQLError | None:
     """Return MySQL's error for a literal default that the RETURNING type can't hold."""
-    literal = clause.this if isinstance(clause, exp.Neg) else clause
+    is_typed = isinstance(clause, exp.Cast) and to.target in ("time", "datetime")
+    literal = clause.this if is_typed or isinstance(clause, exp.Neg) else clause
     if not isinstance(literal, exp.Literal):
         return None
     context.pin_literals(literal)
-    text, kind = ("" if literal is clause else "-") + literal.name, types.result_type(to.type)
+    text, kind = ("-" if isinstance(clause, exp.Neg) else "") + literal.name, types.result_type(to.type)
     if to.target in ("string", "binary"):
         kind = replace(kind, length=to.length or 4 * len(text))
+    decimals = text.partition(".")[2].rstrip("0")
+    if to.target in ("time", "datetime", "decimal") and decimals.isdigit() and len(decimals) > to.type.scale:
+        return make_range_error(to)
+    if is_typed:
+        return None
     try:
         converter(Column("", kind), strict=True)(text, 1, lambda *_: None)
     except MySQLError as error:
@@ -94,6 +100,10 @@ def _check_default(context: BindContext, to: BoundCast, clause: exp.Expression) 
 def _warn_about_documents(binder: Binder, e: FunctionCall) -> None:
     for error in list_refusals(e.operation, [arg.type for arg in e.args]):
         binder.context.warn_extension(error)
+    if e.operation == "json_search" and len(e.args) > 3:
+        escape = binder.context.pin(e.args[3])
+        if isinstance(escape, str) and len(escape) > 1:
+            binder.context.warn_extension(mysql_error(1210, "ESCAPE"))
 
 
 def _find_only_match(document: Expr, path: Expr) -> Expr:

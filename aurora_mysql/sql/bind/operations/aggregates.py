@@ -54,7 +54,8 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
         scope, owner.group = owner, owner.group or Grouping(implicit=True, strict=False, order_number=number)
     if not scope.accepts_aggregate:
         raise mysql_error(1111)
-    if owner is not scope and SqlMode.ANSI in binder.context.settings.sql_mode:
+    is_nested = owner.aggregate_depth and node.find_ancestor(exp.Window) is None
+    if owner is not scope and (is_nested or SqlMode.ANSI in binder.context.settings.sql_mode):
         binder.context.warn_extension(mysql_error(1111))
     check_no_window(node)
     scope.aggregate_depth += 1
@@ -89,6 +90,9 @@ def check_no_window(node: exp.Expression) -> None:
 def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope) -> BoundExpr:
     context.pin_literals(node)
     numbers, result = _find_rollup_keys(node, scope), constant(0)
+    for position, argument in enumerate(node.expressions, 1):
+        if argument.find(exp.From):  # MySQL takes no two subqueries for equal.
+            context.warn_extension(mysql_error(3602, position))
     for number in numbers:
         flag = tree.RollupKey(types.INT, block=scope.block, number=number, is_flag=True)
         shifted = call(types.INT, {"arithmetic": "shift_left"}, result, constant(1))

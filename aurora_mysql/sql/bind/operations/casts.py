@@ -96,6 +96,7 @@ def _bind_collate(binder: Binder, node: exp.Collate, scope: Scope) -> BoundExpr:
         if not e.type.coercible and e.operation != "parameter":
             raise mysql_error(1253, collation.name, charset)
         binder.context.warn_extension(mysql_error(1253, collation.name, charset))
+    binder.context.may_mix_strings = True
     result = BoundExpr("collate", derive_collated_type(e, collation.name), (e,), explicit=True)
     return binder.add_row_form(result, lambda _, one: conversions.to_text(one.values[0]))
 

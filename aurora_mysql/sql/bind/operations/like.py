@@ -40,6 +40,8 @@ def _bind_like(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
         escape = (
             str(context.pin(given) or "") if given.is_literal and given.type.kind not in ("binary", "null") else None
         )
+        if len(escape or "") > 1:
+            context.warn_extension(mysql_error(1210, "ESCAPE"))
         node = node.this
     args = [binder.bind(node.this, scope), binder.bind(node.expression, scope), *escapes]
     subject, pattern = adopt_character_set(as_searched(args[0]), args[1])

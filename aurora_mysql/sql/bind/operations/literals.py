@@ -18,6 +18,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
+from aurora_mysql.sql.bind.string_mixes import find_malformed_literal
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, BoundLiteral
 from aurora_mysql.sql.parse.dialect import LITERAL_CHARSET
@@ -148,6 +149,7 @@ binds(exp.Boolean)(lambda _, node, __: _bind_written(types.BOOL, int(node.this))
 def _bind_bytes(binder: Binder, node: exp.HexString | exp.BitString, _: Scope) -> BoundExpr:
     binder.context.pin_literals(node)
     data = literal_bytes(node)
+    binder.context.may_mix_strings |= not data.isascii()
     e, text = bind_constant(types.BINARY, bytes(data)), data.decode(errors="replace")
     e.value, e.as_text = data, _bind_text(text) if text.encode() == data else None
     return e
@@ -162,6 +164,8 @@ def _bind_introducer(binder: Binder, node: exp.Introducer, scope: Scope) -> Boun
         return binder.add_row_form(result, lambda _, one: tree.Relabel(one.type, (to_bytes(one.values[0]),)))
     if e.type.kind not in ("string", "binary"):
         return e
+    if isinstance(e.constant, bytes) and (error := find_malformed_literal(e.constant, charset)):
+        binder.context.warn_extension(error)
     is_unchanged = e.type.kind == "string" and e.type.byte_codec == NON_UTF8_CODECS.get(charset)
     t = replace(e.type if is_unchanged else derive_converted_type(types.BINARY, charset), collation=None)
     result = BoundExpr(

@@ -117,7 +117,8 @@ def _derive_window_type(settings: SessionSettings, name: str, args: Sequence[Bou
 def _check_count(context: BindContext, name: str, args: Sequence[BoundExpr]) -> None:
     """Warn if the number of rows or buckets is a value that MySQL refuses."""
     for count in args[:1] if name == "ntile" else args[1:2]:
-        if not count.type.integral or (name == "nth_value" and count.origin is not None):
+        is_too_large = isinstance(count.constant, int) and count.constant >= 2**63
+        if not count.type.integral or is_too_large or (name == "nth_value" and count.origin is not None):
             context.warn_extension(mysql_error(1210, name))
 
 

@@ -36,6 +36,11 @@ def _float_digits(tokens: TokenWindow) -> FormWarning | None:
     return extension(1425, "A scale above 30") if has_scale and float(tokens[4]) > 30 else None
 
 
+def _decimal_digits(tokens: TokenWindow) -> FormWarning | None:
+    is_zero = tokens.defines_table and (tokens[1], tokens[2], tokens[3]) == ("(", "0", ",")
+    return extension(1427, "A scale with a precision of 0") if is_zero and tokens[4].strip("0") else None
+
+
 def _distinct(tokens: TokenWindow) -> FormWarning | None:
     if tokens[-1] != "(":
         return None
@@ -72,7 +77,15 @@ def _arrow(tokens: TokenWindow) -> FormWarning | None:
     return extension(1064, f"{tokens[0]} after an expression") if tokens[-1][:1] in "'\")@" else None
 
 
+def _is_new_column(tokens: TokenWindow) -> bool:
+    """Return True if the position is in the select list that names the columns of a table or view."""
+    is_outermost = tokens.type in ("CREATE", "ALTER") and not tokens.calls
+    return is_outermost and {"FROM", "UNION", "EXCEPT", "INTERSECT"}.isdisjoint(tokens.words[: tokens.index])
+
+
 def _alias(tokens: TokenWindow) -> FormWarning | None:
+    if (tokens[1] == "``" or tokens[1].endswith(" `")) and _is_new_column(tokens):
+        return extension(1166, "A column name that is empty or ends in a space")
     is_reserved = tokens[1] in RESERVED_BY_MYSQL and tokens[2] in (",", "FROM", "")
     return extension(1064, f"The name {tokens[1]} without quotes") if is_reserved else None
 
@@ -93,7 +106,44 @@ def _into(tokens: TokenWindow) -> FormWarning | None:
     return extension(3954, "INTO in a subquery or before UNION") if is_misplaced else None
 
 
+def _json_action(tokens: TokenWindow) -> FormWarning | None:
+    """Recognize a clause of JSON_VALUE after ON ERROR, and a second ON EMPTY."""
+    if tokens.call != "JSON_VALUE" or tokens[-1] != "ON" or tokens[1] == ")":
+        return None
+    is_misplaced = tokens[0] == "ERROR" or tokens[4 if tokens[1] == "DEFAULT" else 3] == "EMPTY"
+    return extension(1064, "A repeated or misplaced clause of JSON_VALUE") if is_misplaced else None
+
+
+def _index_name(tokens: TokenWindow) -> FormWarning | None:
+    is_empty = tokens.defines_table and tokens[1] == "``" and tokens[-1] not in ("PRIMARY", "FOREIGN")
+    return extension(1280, "An empty index name") if is_empty else None
+
+
+def _table_name(tokens: TokenWindow) -> FormWarning | None:
+    is_reserved = tokens.defines_table and tokens[1] in RESERVED_BY_MYSQL and tokens[2] == "("
+    return extension(1064, f"The name {tokens[1]} without quotes") if is_reserved else None
+
+
+def _row_length(tokens: TokenWindow) -> FormWarning | None:
+    length = tokens[2 if tokens[1] == "=" else 1]
+    is_too_large = tokens.defines_table and not tokens.calls and length.isdecimal() and int(length) >= 2**32
+    return extension(1064, "An AVG_ROW_LENGTH of 4 GiB or more") if is_too_large else None
+
+
+def _has_both_defaults(tokens: TokenWindow) -> bool:
+    if tokens[1] == "(":
+        end = tokens.after_parentheses(1)
+        return tokens[end] == "DEFAULT" and tokens[end + 1] not in ("(", "NULL")
+    return tokens[1] != "NULL" and (tokens[2], tokens[3]) == ("DEFAULT", "(")
+
+
 def _default(tokens: TokenWindow) -> FormWarning | None:
+    if tokens.call == "JSON_VALUE":
+        return extension(1064, "DEFAULT NULL in JSON_VALUE") if tokens[1] == "NULL" else None
+    if tokens.defines_table and _has_both_defaults(tokens):
+        return extension(1067, "A literal default beside a default expression")
+    if tokens.defines_table and tokens[1] in ("DATE", "TIME", "TIMESTAMP") and tokens[2].startswith("'"):
+        return extension(1067, f"A {tokens[1]} literal without parentheses as a default")
     is_call = tokens.defines_table and tokens[1].isidentifier() and tokens[2] == "("
     is_standard = tokens[1] in _CURRENT_TIME
     return extension(1064, "A default expression without parentheses") if is_call and not is_standard else None
@@ -121,6 +171,7 @@ RULES: dict[str, Rule] = {
     **dict.fromkeys(("INT", "INTEGER", "VARCHAR"), _cast_type),
     "DOUBLE": _float_digits,
     "FLOAT": _float_digits,
+    "DECIMAL": _decimal_digits,
     "DISTINCT": _distinct,
     "BY": _window_position,
     "NTILE": _ntile,
@@ -133,6 +184,10 @@ RULES: dict[str, Rule] = {
     "JOIN": _reads_target,
     "INTO": _into,
     "DEFAULT": _default,
+    **dict.fromkeys(("EMPTY", "ERROR"), _json_action),
+    **dict.fromkeys(("KEY", "INDEX"), _index_name),
+    "TABLE": _table_name,
+    "AVG_ROW_LENGTH": _row_length,
     "PERSISTENT": _persistent,
     "TYPE": _table_type,
     "YEAR": _year_width,

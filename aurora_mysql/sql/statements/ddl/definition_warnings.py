@@ -116,10 +116,20 @@ def _find_problems(table: Table, catalog: Catalog) -> Iterator[FormWarning]:
         yield from _check_problems(check)
         yield from _check_action_problems(check, table)
     yield from _name_problems(table)
+    yield from _comment_problems(table)
     yield from _column_problems(table)
     yield from _index_problems(table)
     if not table.temporary:
         yield from _foreign_key_problems(table, catalog)
+
+
+def _comment_problems(table: Table) -> Iterator[FormWarning]:
+    comments = [(1628, 2048, table.name, table.comment)]
+    comments += [(1629, 1024, column.name, column.comment) for column in table.columns]
+    comments += [(1688, 1024, index.name, index.comment) for index in table.indexes]
+    for errno, max_chars, name, comment in comments:
+        if len(comment) > max_chars:
+            yield extension(errno, f"A comment of over {max_chars} characters on '{name}'")
 
 
 def _check_problems(check: Check) -> Iterator[FormWarning]:
@@ -164,11 +174,17 @@ def _is_virtual(column: Column | None) -> bool:
     return column is not None and column.generated is not None and not column.generated_stored
 
 
+def _reads_computed_default(column: Column, table: Table) -> bool:
+    return any(one and one.default_is_expr for one in map(table.column, referenced_columns(column.default or "")))
+
+
 def _default_problems(column: Column, table: Table) -> Iterator[FormWarning]:
     tokens = tokenize(column.default or "")
     if any(token.kind in ("uservar", "sysvar") for token in tokens):
         yield extension(3772, f"A variable in the default of '{column.name}'")
     for name in (token.text.lower() for token in tokens if token.kind == "word"):
+        if name == "default" and not _reads_computed_default(column, table):
+            continue
         if name in _NOT_IN_DEFAULTS or is_aggregate_name(name):
             yield extension(_NOT_IN_DEFAULTS.get(name, 1111), f"The function {name} in the default of '{column.name}'")
     for name in sorted(referenced_columns(column.default or "")):

@@ -91,6 +91,8 @@ async def run_select(run: DdlRun, text: str, *, is_strict: bool = False) -> Sele
         plan = through_duckdb(plan_select(tree, plan_ctx, for_write=locks))
         if tables:
             plan = MaterializingPlan(tables, plan)
+    for warning in () if ctx.programs else plan_ctx.hint_warnings:
+        ctx.warn("Warning", *warning)
     transaction = engine.begin(
         ctx, isolation=isolation if locks else "READ-COMMITTED", autocommit=ctx.transaction is None
     )

@@ -1,0 +1,96 @@
+"""Finds the mixes of character sets and collations that are combined as Unicode here, but that MySQL refuses."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.sql.bound_tree.expressions import BoundExpr
+from aurora_mysql.sql.bound_tree.groups import GroupConcat
+from aurora_mysql.sql.bound_tree.operators import BoundCase
+from aurora_mysql.sql.parse.tokens.keywords import word_set
+
+_ALL = slice(None)
+#: For each function, the argument whose character set decides, and the arguments that are converted to it.
+_CONVERTED = {
+    "locate": (1, slice(1)),
+    **dict.fromkeys(("instr", "substring_index", "trim"), (0, slice(1, 2))),
+    **dict.fromkeys(("replace", "field"), (0, slice(1, None))),
+    **dict.fromkeys(("lpad", "rpad"), (0, slice(2, 3))),
+    "insert": (0, slice(3, 4)),
+}
+#: The arguments of each operation that need one common collation.
+_COMBINED = {
+    **dict.fromkeys(word_set("concat concat_ws coalesce ifnull strcmp eq neq lt lte gt gte"), _ALL),
+    **dict.fromkeys(("if", "elt", "make_set"), slice(1, None)),
+    "export_set": slice(1, 4),
+}
+_CHOOSING = word_set("coalesce ifnull if elt")
+_SHOWN_BYTES = 6
+
+
+def find_refused_mix(e: BoundExpr, connection_charset: str) -> MySQLError | None:
+    """Return MySQL's error for the string operands of `e`, if their types and hexadecimal literals imply one."""
+    if e.operation in _CONVERTED:
+        position, converted = _CONVERTED[e.operation]
+        t = e.args[position].type
+        if t.kind != "string" or (e.operation == "field" and not all(arg.type.textual for arg in e.args)):
+            return None
+        return _find_unconvertible(e.args[converted], t.charset or connection_charset)
+    operands = _list_combined(e)
+    if any(one.type.has_bytes and one.operation not in ("literal", "introducer") for one in operands):
+        return None
+    texts = [one for one in operands if one.type.kind == "string"]
+    explicit = [one for one in texts if one.operation == "collate"]
+    if len(explicit) > 1 and explicit[0].type.charset == explicit[1].type.charset:
+        return _find_conflict(explicit, "EXPLICIT", e.operation)
+    columns = [one for one in texts if one.origin is not None and one.origin.relation is not None]
+    columns = [one for one in columns if one.origin.relation.table is not None]
+    if e.type.conflict and len(columns) == len(texts) == 2 and texts[0].type.charset != texts[1].type.charset:
+        return _find_conflict(columns, "IMPLICIT", e.operation)
+    if explicit or not columns or isinstance(e, BoundCase | GroupConcat) or e.operation in _CHOOSING:
+        return None  # MySQL doesn't check the bytes of these operands.
+    charsets = {one.type.charset for one in texts if one.type.collation}
+    return _find_unconvertible(operands, charsets.pop() or "binary") if len(charsets) == 1 else None
+
+
+def find_malformed_literal(data: bytes, charset: str) -> MySQLError | None:
+    """Return error 1300 if `charset` is a form of UTF-8 and `data` is not valid UTF-8."""
+    if charset.startswith("utf8"):
+        try:
+            data.decode()
+        except UnicodeDecodeError as error:
+            return mysql_error(1300, charset, data[error.start : error.start + 3].hex().upper())
+    return None
+
+
+def _list_combined(e: BoundExpr) -> Sequence[BoundExpr]:
+    if isinstance(e, BoundCase):
+        return e.results
+    return e.args[: e.width] if isinstance(e, GroupConcat) else e.args[_COMBINED.get(e.operation, slice(0))]
+
+
+def _find_conflict(operands: Sequence[BoundExpr], level: str, operation: str) -> MySQLError | None:
+    first, second = operands[0].type.collation, operands[1].type.collation
+    return None if first == second else mysql_error(1267, first, level, second, level, operation)
+
+
+def _find_unconvertible(operands: Sequence[BoundExpr], target: str) -> MySQLError | None:
+    for e in operands:
+        data, source = (e.args[0] if e.operation == "introducer" else e).constant, e.type.charset or "binary"
+        if isinstance(data, bytes) and not _can_convert(data, source, target):
+            shown = "".join(chr(byte) if 32 <= byte < 127 else f"\\x{byte:02X}" for byte in data[:_SHOWN_BYTES])
+            return mysql_error(3854, shown + "..." * (len(data) > _SHOWN_BYTES), source, target)
+    return None
+
+
+def _can_convert(data: bytes, source: str, target: str) -> bool:
+    if source == "binary":
+        return find_malformed_literal(data, target) is None
+    if target not in (source, "binary"):
+        try:
+            data.decode(CHARSETS[source].codec, "ignore").encode(CHARSETS[target].codec)
+        except UnicodeEncodeError:
+            return False
+    return True
