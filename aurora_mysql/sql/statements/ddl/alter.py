@@ -14,7 +14,8 @@ from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsuppo
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.result import Ok, Result
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable, alter_definition
+from aurora_mysql.sql.statements.ddl.alter_definition import alter_definition
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.definition_warnings import (
     warn_about_algorithm,
     warn_about_definition,

@@ -8,12 +8,10 @@ from __future__ import annotations
 
 import datetime as dt
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
-from aurora_mysql.catalog.declared_collations import has_declared_collation, with_declared_collations
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
-from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
@@ -27,6 +25,7 @@ from aurora_mysql.sql.statements.ddl.alter_validation import (
     refuse_foreign_key_changes,
     refuse_lost_indexes,
 )
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_column_options
 from aurora_mysql.sql.statements.ddl.create import add_checks, filter_stored_options, resolve_engine
 from aurora_mysql.sql.statements.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
 from aurora_mysql.sql.statements.ddl.spatial_indexes import refuse_srid_change
@@ -44,27 +43,6 @@ from aurora_mysql.sql.statements.ddl.table_builder import (
 
 _DEFAULT_CHARSET = ("utf8mb4", "utf8mb4_0900_ai_ci")
 _ADDED_LAST = ("add key", "add foreign key", "add check")
-
-
-@dataclass
-class AlteredTable:
-    """The new definition, still with the old name and id.
-
-    `origin` maps each new column's lower-case name to its old name, or None if it was added. `new_foreign_keys` and
-    `new_checks` name the constraints to validate against the data. `target` is the new (database, name), if any, and
-    `auto_increment` the requested counter.
-    """
-
-    table: Table
-    origin: dict[str, str | None]
-    #: The session's time zone, used to interpret new defaults.
-    zone: dt.tzinfo
-    target: tuple[str, str] | None = None
-    auto_increment: int | None = None
-    new_foreign_keys: list[str] = field(default_factory=list)
-    new_checks: list[str] = field(default_factory=list)
-    #: Lower-case old names of the columns whose default or expression the statement sets.
-    redefined: set[str] = field(default_factory=set)
 
 
 def alter_definition(
@@ -87,33 +65,8 @@ def alter_definition(
             altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
-    altered.table = with_histograms(altered.table, _keep_histograms(table, altered, spec))
-    altered.table = with_declared_collations(altered.table, _list_declared_collations(table, altered, spec))
+    altered.table = keep_column_options(table, altered, spec)
     return altered
-
-
-def _list_declared_collations(table: Table, altered: AlteredTable, spec: AlterSpec) -> set[str]:
-    before = {column.name for column in table.columns if has_declared_collation(table, column)}
-    declared = {name: old in before for name, old in altered.origin.items()}
-    declared |= {
-        one.column.name.lower(): one.column.declares_collation(altered.table.collation)
-        for one in spec.actions
-        if one.column
-    }
-    return {name for name, is_declared in declared.items() if is_declared}
-
-
-def _keep_histograms(table: Table, altered: AlteredTable, spec: AlterSpec) -> dict[str, str]:
-    """Return the histograms of the columns that the statement doesn't drop, rename, redefine or make unique."""
-    changed = {action.name.lower() for action in spec.actions if action.kind == "change column"}
-    if any(action.kind == "convert" for action in spec.actions):
-        changed |= {c.name.lower() for c in table.columns if c.type.name in CHARACTER_TYPES - {"enum", "set"}}
-    kept = {c.name for c in altered.table.columns if altered.origin.get(c.name.lower()) == c.name}
-    return {
-        name: text
-        for name, text in read_histograms(table).items()
-        if name in kept and name.lower() not in changed and not is_unique_column(altered.table, name)
-    }
 
 
 def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: dt.tzinfo) -> AlteredTable:

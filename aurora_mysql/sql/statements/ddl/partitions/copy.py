@@ -20,7 +20,7 @@ from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.parse.ddl.partitions import PartitionAction
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.partitions.alter import count_matching_rows, plan_removal
 from aurora_mysql.sql.statements.ddl.partitions.exchange import plan_exchange
 from aurora_mysql.sql.statements.ddl.plan import DdlRun

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Table
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT, max_auto_increment
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 
 
 def compute_first_id(old: Table, altered: AlteredTable, counter: int) -> int:

@@ -8,7 +8,7 @@ from aurora_mysql.catalog.duckdb_schema import collation_key_columns, duckdb_typ
 from aurora_mysql.catalog.model import HIDDEN_KEY, Column, Index, Table
 from aurora_mysql.catalog.values.converters import INTEGER_RANGES
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.rows.generated import list_generated_positions
 from aurora_mysql.sql.statements.ddl.table_builder import storage_bytes
 

@@ -20,7 +20,7 @@ from aurora_mysql.engine.rows.duckdb_values import fetch_all
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.ddl.printer import format_foreign_key
 from aurora_mysql.sql.parse.ddl.stored_expressions import referenced_columns
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.rows.classification import values_may_change
 
 

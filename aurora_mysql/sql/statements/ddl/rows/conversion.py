@@ -28,7 +28,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp, referenced_columns
 from aurora_mysql.sql.parse.tokens.lexer import tokenize
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows.auto_increment import compute_first_id, fill_auto_increment
 from aurora_mysql.sql.statements.ddl.rows.batches import build_batch, run_on_column_store, to_rows

@@ -23,7 +23,7 @@ from aurora_mysql.catalog.model import COLLATION_KEY_PREFIX, HIDDEN_KEY, Column,
 from aurora_mysql.catalog.values.wide_decimal import to_bignum
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.rows.classification import find_origin, values_may_change
 
 #: DuckDB adds columns one at a time, each slower than the last. Above this many, a copy is faster.

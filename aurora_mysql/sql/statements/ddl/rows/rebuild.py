@@ -21,7 +21,7 @@ from aurora_mysql.engine.change_log import NetRows
 from aurora_mysql.engine.rows.changes import insertion
 from aurora_mysql.engine.rowstore.load_policy import Coverage
 from aurora_mysql.redo.record import Row, TableChange
-from aurora_mysql.sql.statements.ddl.alter_definition import AlteredTable
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.plan import DdlRun
 from aurora_mysql.sql.statements.ddl.rows import batches
 from aurora_mysql.sql.statements.ddl.rows.auto_increment import compute_counter
