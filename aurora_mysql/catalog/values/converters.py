@@ -305,7 +305,7 @@ def _bit_converter(column: Column, strict: bool) -> Converter:
             value += 1 << 64
         if 0 <= value <= top:
             return int(value)
-        reporter.too_long(row, warn)
+        (reporter.too_long if strict else reporter.out_of_range)(row, warn)
         return top
 
     return convert

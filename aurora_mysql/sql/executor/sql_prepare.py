@@ -56,7 +56,7 @@ def bind_execute(ctx: SessionContext, statement: Statement) -> tuple[StatementSo
     if len(tokens) % 2 or set(tokens[4::2]) - {","}:
         raise mysql_error(1064, " ".join(tokens[3:])[:80], 1)
     values = [_user_variable(ctx, name) for name in names]
-    bound = bind(_split_source(source), values)
+    bound = bind(_split_source(source), values, marks_numbers=True)
     if ctx.running is not None and ctx.running.type == "EXECUTE":
         # The logs and digests show the statement that runs, because its name alone says nothing.
         ctx.running.sql, ctx.running.params, ctx.running.type = source.sql, values, bound.type

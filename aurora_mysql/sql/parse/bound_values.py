@@ -18,6 +18,7 @@ from aurora_mysql.sql.result import Value
 
 _NUMBER = re.compile(r"(?!-[0.]*$)-?(?:0|[1-9][0-9]{0,34})(\.[0-9]{1,30})?")
 _BY = re.compile(r"\bBY\b", re.IGNORECASE)
+_COMPARISONS = frozenset(("=", "<>", "!=", "<", "<=", ">", ">=", "<=>"))
 #: Longer strings are never numbers, and are not worth a copy for the mark.
 _MAX_MARKED_CHARS = 256
 #: Longer bytes don't go through the text cache, which would convert them on the event loop.
@@ -33,7 +34,7 @@ _COLUMN_TYPES: dict[type, ColumnType] = {
 
 
 class BoundText(str):
-    """The token of a string, or of what looks like a position, that replaced the placeholder with this `number`."""
+    """The token of a string, a compared number or a possible position that replaced placeholder `number`."""
 
     number: int
 
@@ -112,8 +113,11 @@ def try_bind_as_numbers(statement: Statement, numbers: frozenset[int]) -> Statem
     return None if tokens == statement.tokens else replace(statement, tokens=tokens, literals=literals)
 
 
-def bind(statement: Statement, values: Sequence[Value]) -> Statement:
-    """Return `statement` with each ``?`` replaced by a value. Raises 1210 if the number of values is wrong."""
+def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool = False) -> Statement:
+    """Return `statement` with each ``?`` replaced by a value. Raises 1210 if the number of values is wrong.
+
+    With `marks_numbers`, the binder can tell a compared number from a literal, so the two don't share a plan.
+    """
     if len(values) != statement.param_count:
         raise mysql_error(1210, "EXECUTE")
     remaining = enumerate(values)
@@ -136,7 +140,8 @@ def bind(statement: Statement, values: Sequence[Value]) -> Statement:
         if index in created and (declared := _choose_column_type(value)):
             tokens[index] = f"{call_for(declared)}({tokens[index]})" + ("" if created[index] else " AS `?`")
             continue
-        if bound_kind == "s" or (isinstance(value, int) and value >= 0 and index in positional):
+        is_compared = marks_numbers and bound_kind and not _COMPARISONS.isdisjoint(tokens[index - 1 : index + 2])
+        if bound_kind == "s" or is_compared or (isinstance(value, int) and value >= 0 and index in positional):
             tokens[index] = BoundText.mark(tokens[index], number)
         if bound_kind:
             literals[index] = (bound_kind, bound_value)

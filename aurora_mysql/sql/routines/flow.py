@@ -96,6 +96,7 @@ class Flow:
     ) -> None:
         self.instructions: list[Instruction] = []
         self.variables: list[Local] = []
+        self._jumps: dict[int, _Label] = {}
         self._operations, self._scopes, self._cursor_count = list[object](), list[object](), 0
         scope = _Scope(Names({one.name: self._declare(one.name, one.type) for one in parameters}, len(parameters)))
         self._compile([body], scope)
@@ -108,13 +109,20 @@ class Flow:
             "cursor_count": self._cursor_count,
         }
         self.native = _native.ControlFlow(json.dumps(code, default=lambda label: label.position))
-        del self._operations, self._scopes
+        #: The positions from which only jumps remain until the program ends.
+        self.final_positions = {len(self.instructions) - 1}
+        for position, target in reversed(self._jumps.items()):
+            if target.position in self.final_positions:
+                self.final_positions.add(position)
+        del self._operations, self._scopes, self._jumps
 
     def _declare(self, name: str, kind: ColumnType) -> Local:
         self.variables.append(Local(len(self.variables), name, kind))
         return self.variables[-1]
 
     def _emit(self, operation: object, scope: _Scope, task: Task | None = None, resume: _Label | None = None) -> None:
+        if isinstance(operation, dict) and "Jump" in operation:
+            self._jumps[len(self.instructions)] = operation["Jump"]
         self.instructions.append(Instruction(task, scope.names))
         following = resume or len(self.instructions)
         self._operations.append({"operation": operation, "scope": scope.handlers, "resume": following})

@@ -29,6 +29,7 @@ from aurora_mysql.sql.routines.program import Program, routine_program
 from aurora_mysql.sql.routines.trigger_rows import TriggerRows
 from aurora_mysql.sql.routines.value_rules import check_selected_values
 from aurora_mysql.sql.routines.variables import Variables, fetch_rows
+from aurora_mysql.sql.type_rules.result_coercion import format_temporal
 from aurora_mysql.sql.type_rules.truth import is_true
 
 #: Limits the memory that one session's cursor can use.
@@ -57,6 +58,9 @@ class Invocation(Variables):
         frame = _native.Frame(program.flow.native, runner.services.engine.native.core, ctx.session_id, tx is not None)
         super().__init__(runner, ctx, tx, frame, rows)
         self._program = program
+        #: The unhandled warnings of the last statement, which the caller's handlers may catch.
+        self.final_warnings: Sequence[Warning_] = ()
+        self.callee_warnings: Sequence[Warning_] = ()
 
     async def run(self) -> AsyncGenerator[ResultSet, None]:
         """Yield the program's result sets, each of which the caller must consume first. Raises any unhandled error."""
@@ -130,6 +134,12 @@ class Invocation(Variables):
         position = self.frame.position
         if not any(self.frame.try_handle(position, conditions.to_condition(one)) for one in reversed(warnings)):
             self.frame.proceed(True)
+            self._keep_if_final(warnings)
+
+    def _keep_if_final(self, warnings: Sequence[Warning_]) -> None:
+        if self.frame.position in self._program.flow.final_positions:
+            # The core passes on neither notes nor "no data", and a procedure must behave alike wherever it runs.
+            self.final_warnings = [one for one in warnings if one.level == "Warning" and one.errno != 1329]
 
     async def _run_task(self, task: Task) -> None:
         warning_count = len(self.ctx.warnings)
@@ -161,6 +171,8 @@ class Invocation(Variables):
         if raised and isinstance(task, Assign | Declare) and self.frame.handled is None:
             del self.ctx.warnings[:warning_count]
         self._proceed(raised if isinstance(task, Assign | CursorUse) else ())
+        if isinstance(task, Signal):
+            self._keep_if_final(raised)
 
     async def _run_sql(self, task: Sql, *, is_typed: bool) -> AsyncGenerator[ResultSet, None]:
         """Run a statement. A query that `is_typed` uses its step's plan, so its columns are the same as in the core."""
@@ -168,10 +180,11 @@ class Invocation(Variables):
         dynamic = self.runner.try_call_dynamic(statement, self)
         if dynamic is not None or is_stored_call(statement, ctx.database):
             ctx.warnings.clear()
+            self.callee_warnings = ()
             async with aclosing(dynamic or call(self.runner, statement, self)) as results:
                 async for nested in results:
                     yield nested
-            self._proceed()
+            self._proceed(self.callee_warnings)
             return
         if not (keeps_warnings := shows_diagnostics(statement)):
             ctx.clear_warnings()
@@ -254,6 +267,8 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
                 if caller.tx is not None:
                     raise mysql_error(1415, "function" if ctx.programs[0][0] == "FUNCTION" else "trigger")
                 yield result
+    if isinstance(caller, Invocation):
+        caller.callee_warnings = callee.final_warnings
     if ctx.database in catalog.databases and ctx.database not in runner.services.engine.catalog.databases:
         ctx.database = ""
     for variable, argument in outputs:
@@ -262,7 +277,7 @@ async def call(runner: ProgramRunner, statement: Statement, caller: Variables) -
             value, target = callee.frame.get(variable.number), caller.look_up(name)[0]
             if variable.type.name == "json" and isinstance(value, str) and (target is None or target.name != "json"):
                 value = strip_tags(value)
-            caller.assign_name(name, value)
+            caller.assign_name(name, value if target else format_temporal(value, variable.type.scale or 0))
     if returned := [variable for variable, argument in outputs if argument.is_placeholder]:
         columns = [from_type(variable.name, variable.type) for variable in returned]
         yield OutParameters(columns, [[callee.frame.get(variable.number) for variable in returned]])

@@ -31,8 +31,10 @@ from aurora_mysql.sql.routines.variable_parameters import try_bind_parameters
 from aurora_mysql.sql.type_rules.result_coercion import (
     convert_rows,
     find_converters,
+    format_temporal,
     has_display_format,
     parse_shown_decimals,
+    to_untyped_values,
     to_user_variables,
 )
 from aurora_mysql.sql.type_rules.types import from_column_type
@@ -193,8 +195,8 @@ class Variables:
 
     def assign_row(self, names: Sequence[str], row: Sequence[Value], columns: Sequence[ResultColumn]) -> None:
         row = _convert_row(row, columns, [self.look_up(("", name))[0] for name in names])
-        for name, value in zip(names, row, strict=True):
-            self.assign(name, value)
+        for name, value, column in zip(names, row, columns, strict=True):
+            self.assign(name, format_temporal(value, column.decimals) if name.startswith("@") else value)
 
 
 def _convert_row(
@@ -203,7 +205,7 @@ def _convert_row(
     """Convert a result row for variables as for columns of the same types, but without rounding numbers for display."""
     row = parse_shown_decimals(row, columns)
     if None in types:  # A user variable has no type, and holds a document as a string.
-        plain = to_user_variables(row, columns)
+        plain = to_untyped_values(row, columns)
         row = [plain[n] if kind is None else row[n] for n, kind in enumerate(types)]
     targets = [
         Column("", _ANY if has_display_format(column) else kind or _ANY)
@@ -235,12 +237,12 @@ async def query_value(
 async def query_values(
     statement: Statement, run_inner: RunInner, ctx: SessionContext, tx: Transaction | None
 ) -> list[Value]:
-    """Run a query without FROM and return its values, each converted as in :func:`query_value`."""
+    """Run a query without FROM and return its values as user variables hold them."""
     with locking_subqueries(ctx):
         result = await run_inner(ctx, statement, tx)
         assert isinstance(result, ResultSet)
         rows, nulls = await fetch_rows(result, 2), [None] * len(result.columns)
-    values = _convert_row(rows[0], result.columns, nulls) if rows else nulls
+    values = to_user_variables(parse_shown_decimals(rows[0], result.columns), result.columns) if rows else nulls
     return [int(value) if isinstance(value, bool) else value for value in values]
 
 

@@ -82,8 +82,21 @@ def without_json_tags(row: Sequence[Value], columns: Sequence[ResultColumn]) -> 
     ]
 
 
+def format_temporal(value: Value, digits: int) -> Value:
+    """Return a date or time as the text that a user variable holds, and any other value unchanged."""
+    if not isinstance(value, dt.date | dt.timedelta | ZeroDate):
+        return value
+    return str(_as_text(min(digits, 6), value))
+
+
 def to_user_variables(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
-    """Return a result row as user variables hold it. They have no type that would give a wide decimal its scale."""
+    """Return a result row as user variables hold it."""
+    values = to_untyped_values(row, columns)
+    return [format_temporal(value, column.decimals) for value, column in zip(values, columns, strict=False)]
+
+
+def to_untyped_values(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:
+    """Return a result row for destinations without a type that would give a wide decimal its scale."""
     return [
         strip_padding(value, column.decimals)
         if isinstance(value, Decimal)

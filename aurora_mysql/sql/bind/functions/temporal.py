@@ -251,9 +251,11 @@ def _build_timediff(_: BindContext, e: FunctionCall) -> Expr:
 
 
 @binds_call("addtime", "subtime")
-def _bind_addtime(_: Binder, e: FunctionCall) -> None:
+def _bind_addtime(binder: Binder, e: FunctionCall) -> None:
     value = e.args[0]
-    if value.type.temporal:
+    if value.is_placeholder:
+        e.type, e.args = types.time(6), (binder.bind_builtin("time", [value]), e.args[1])
+    elif value.type.temporal:
         e.type = (types.time if value.type.kind == "time" else types.datetime)(derive_precision(*e.args))
     else:
         e.type, e.is_date_string, e.may_be_time = types.STRING, True, not is_datetime_literal(value)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import cycle
 
 from sqlglot import exp
@@ -9,6 +10,7 @@ from sqlglot import exp
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
+from aurora_mysql.sql.bind.names import is_bound_value
 from aurora_mysql.sql.bind.operations import long_lists
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_pair, prepare_range
 from aurora_mysql.sql.bind.operations.operators import make_logic
@@ -69,6 +71,15 @@ def _pair_items(
     return pairs
 
 
+def _bind_pair(binder: Binder, nodes: Sequence[exp.Expression], scope: Scope) -> tuple[BoundExpr, BoundExpr]:
+    """Bind two compared values. A numeric parameter beside a TIME takes that type, as MySQL's PREPARE derives it."""
+    sides = [binder.bind(node, scope) for node in nodes]
+    for at, node in enumerate(nodes):
+        if sides[1 - at].type.kind == "time" and sides[at].type.numeric and is_bound_value(binder.context, node):
+            sides[at] = binder.bind_builtin("time", [sides[at]])
+    return prepare_pair(binder, *sides)
+
+
 @binds(*COMPARISONS)
 def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExpr:
     operator, sides = COMPARISONS[type(node)], (node.this, node.expression)
@@ -85,7 +96,7 @@ def _bind_comparison(binder: Binder, node: exp.Binary, scope: Scope) -> BoundExp
         if isinstance(query, exp.Select):
             query.meta[COMPARED] = True
     nodes = [sides] if left is None and right is None else _pair_items(left, right)
-    pairs = [prepare_pair(binder, binder.bind(a, scope), binder.bind(c, scope)) for a, c in nodes]
+    pairs = [_bind_pair(binder, pair, scope) for pair in nodes]
     for pair in pairs:
         check_comparison(binder.context, operator, *pair)
     e = BoundComparison(node.key, types.BOOL, [side for pair in pairs for side in pair], operator=operator)

@@ -13,7 +13,6 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
-from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
@@ -30,6 +29,7 @@ from aurora_mysql.sql.result import Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
+from aurora_mysql.sql.type_rules.result_coercion import format_temporal
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.numeric import leading_number
 
@@ -147,7 +147,7 @@ def _assign(name: str, t: SqlType, run: Run, value: Value) -> Value:
     if t.kind == "wide" and isinstance(value, Decimal):
         stored = strip_padding(value, t.scale)
     stored = add_collation(stored, t.collation or t.literal_charset)
-    run.ctx.user_variables[name] = str(stored) if isinstance(stored, ZeroDate) else stored
+    run.ctx.user_variables[name] = format_temporal(stored, t.scale)
     return value
 
 

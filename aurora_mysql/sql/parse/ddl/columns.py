@@ -52,7 +52,7 @@ def parse_column(cur: TokenCursor, name: str, *, allow_position: bool = True) ->
     return spec
 
 
-def parse_type(cur: TokenCursor) -> ColumnType:
+def parse_type(cur: TokenCursor, default_collation: str | None = None) -> ColumnType:
     """Parse the type of a variable or parameter, including its character set."""
     spec = _parse_type_spec(cur, "")
     is_text = spec.type.name in CHARACTER_TYPES
@@ -66,6 +66,8 @@ def parse_type(cur: TokenCursor) -> ColumnType:
     collation = parse_charset_name(cur) if cur.accept_word("COLLATE") else None
     if not is_text:
         return spec.type
+    if default_collation not in (None, "binary") and not (charset or collation):
+        charset, collation = str(default_collation).partition("_")[0], None if is_binary else default_collation
     resolved = get_charset(charset or "utf8mb4")
     if is_binary and resolved.name != "binary":
         collation = collation or f"{resolved.name}_bin"

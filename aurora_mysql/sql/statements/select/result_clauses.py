@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 
 from sqlglot import exp
 
-from aurora_mysql.catalog.values.zero_date import ZeroDate
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import Ok, ResultColumn, Value
@@ -33,7 +32,7 @@ def store_into(
     if len(rows) > 1:
         raise mysql_error(1172)
     for name, value in zip(names, to_user_variables(rows[0], columns) if rows else (), strict=False):
-        ctx.user_variables[name.lower()] = str(value) if isinstance(value, ZeroDate) else value
+        ctx.user_variables[name.lower()] = value
     if not rows:
         ctx.warn("Warning", 1329, "No data - zero rows fetched, selected, or processed")
     return Ok(affected_rows=len(rows), warnings=0 if rows else 1)

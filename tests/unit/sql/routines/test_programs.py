@@ -29,6 +29,20 @@ LOG = "CREATE TABLE l (id INT PRIMARY KEY AUTO_INCREMENT, what VARCHAR(100))"
 ALL = "SELECT what FROM l ORDER BY id"
 
 SCRIPTS: dict[str, Script] = {
+    "a function's result has the collation that its database had at CREATE": [
+        ("CREATE DATABASE western COLLATE latin1_bin", [1]),
+        ("CREATE FUNCTION western.f() RETURNS CHAR(2) RETURN 'é'", [0]),
+        ("ALTER DATABASE western CHARSET ascii", [1]),
+        ("SELECT western.f(), COLLATION(western.f())", [[("é", "latin1_bin")]]),
+        ("DROP DATABASE western", [0]),
+    ],
+    "a handler catches the warning of a called procedure's last statement": [
+        ("CREATE PROCEDURE w(n INT) IF n = 1 THEN SIGNAL SQLSTATE '01000'; ELSEIF n = 2 THEN DO CAST('x' AS SIGNED);"
+         " ELSE SIGNAL SQLSTATE '01000'; SET n = 0; END IF", [0]),
+        ("CREATE PROCEDURE p(n INT) BEGIN DECLARE seen INT DEFAULT 0;"
+         " DECLARE CONTINUE HANDLER FOR SQLWARNING SET seen = seen + 1; CALL w(n); SELECT seen; END", [0]),
+        *[(f"CALL p({n})", [[(int(n < 3),)], 0]) for n in (1, 2, 3) * 2],
+    ],
     "a string condition of IF is true if its leading number is not zero": [
         ("CREATE FUNCTION f(s VARCHAR(9)) RETURNS INT BEGIN IF s THEN RETURN 1; END IF; RETURN 0; END", [0]),
         ("SELECT f('0'), f(''), f('no'), f('2 apples')", [[(0, 0, 0, 1)]]),
@@ -315,6 +329,30 @@ def test_stored_program_script_gives_expected_answers(name: str) -> None:
         executor = Executor(session.services)
         for sql, expected in SCRIPTS[name]:
             assert await answers(executor, session, sql) == list(expected), sql
+
+    with_shared_session(work)
+
+
+def test_create_and_prepare_warn_about_forms_that_mysql_refuses() -> None:
+    handler = "DECLARE EXIT HANDLER FOR 1062"
+    expected = {
+        "CREATE PROCEDURE valid(n INT) SELECT @@autocommit LIMIT n": [],
+        "CREATE PROCEDURE no_variable() SELECT 1 LIMIT n": [1327],
+        "CREATE PROCEDURE no_setting() SELECT @@no_such_setting": [1193],
+        f"CREATE PROCEDURE twice() BEGIN {handler} DO 1; {handler} DO 2; END": [1413],
+        f"CREATE PROCEDURE jumps() work: BEGIN {handler} LEAVE work; END": [1308],
+        "PREPARE s FROM 'CREATE TABLE valid (id INT PRIMARY KEY)'": [],
+        "PREPARE s FROM 'CREATE PROCEDURE no_body()'": [1064],
+        "PREPARE s FROM 'SHOW WARNINGS'": [1295],
+    }
+
+    async def work(session: SchemaSession) -> None:
+        session.services.variables = SystemVariables(session.services.cluster, session.engine, {})
+        executor = Executor(session.services)
+        for sql, numbers in expected.items():
+            assert await answers(executor, session, sql) == [0], sql
+            (warnings,) = await answers(executor, session, "SHOW WARNINGS")
+            assert [row[1] for row in warnings] == numbers, sql
 
     with_shared_session(work)
 

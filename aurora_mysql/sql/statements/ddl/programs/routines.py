@@ -101,7 +101,8 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
     returns = ""
     if kind == "FUNCTION":
         cur.expect_word("RETURNS")
-        column_type = parse_type(cur)
+        owner = plan_ctx.catalog.databases.get(database or plan_ctx.database)
+        column_type = parse_type(cur, owner.collation if owner else None)
         returns = type_text(column_type)
         if column_type.charset is not None:
             returns += f" CHARSET {column_type.charset}"
