@@ -22,8 +22,8 @@ class CollatedText(str):
 
 
 def add_collation(value: Value, collation: str | None) -> Value:
-    """Return `value` as a user variable holds it."""
-    if not isinstance(value, str) or collation in (None, "utf8mb4", "utf8mb4_0900_ai_ci"):
+    """Return `value` as a user variable holds it: in utf8mb4, so that it combines with any text without a loss."""
+    if not isinstance(value, str) or collation == "utf8mb4_0900_ai_ci" or not str(collation).startswith("utf8mb4_"):
         return value
     text = CollatedText(value)
     text.collation = str(collation)

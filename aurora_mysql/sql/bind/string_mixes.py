@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.catalog.collations.charsets import NON_UTF8_CODECS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.groups import GroupConcat
@@ -90,7 +90,7 @@ def _can_convert(data: bytes, source: str, target: str) -> bool:
         return find_malformed_literal(data, target) is None
     if target not in (source, "binary"):
         try:
-            data.decode(CHARSETS[source].codec, "ignore").encode(CHARSETS[target].codec)
+            data.decode(NON_UTF8_CODECS.get(source, "utf-8"), "ignore").encode(NON_UTF8_CODECS.get(target, "utf-8"))
         except UnicodeEncodeError:
             return False
     return True

@@ -124,6 +124,8 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
     tokens, literals = list(statement.tokens), {}
     numeric, positional = set(), _find_possible_positions(statement)
     created = {item.start: has_alias for item, has_alias in list_created_items(statement) if len(item) == 1}
+    if created and {"KEY", "INDEX", "UNIQUE"} & set(map(str.upper, statement.tokens)):
+        created = {}  # A parameter's own string type is too long for an index.
     for index, (kind, value) in statement.literals.items():
         if kind != "p":
             literals[index] = (kind, value)

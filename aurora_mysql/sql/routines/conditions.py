@@ -54,8 +54,8 @@ async def build_signal(node: Signal, variables: Variables) -> RaisedCondition:
     assert current is not None
     for name, source in node.items.items():
         value = await variables.evaluate(source)
-        if value is None and not current.sqlstate.startswith("01"):
-            raise mysql_error(1231, name, "NULL")
+        if value is None:  # MySQL fails instead, which would skip the handlers of the signal.
+            variables.ctx.warn("Warning", 1231, mysql_error(1231, name, "NULL").message)
         if name == "MESSAGE_TEXT":
             current = current._replace(message="NULL" if value is None else format_variable(value))
         elif name == "MYSQL_ERRNO":

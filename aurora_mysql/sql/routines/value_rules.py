@@ -41,18 +41,23 @@ def refusing_bad_values(ctx: SessionContext) -> Iterator[None]:
 def check_selected_values(ctx: SessionContext, query: Statement) -> None:
     """In strict mode, raise a warning of SELECT ... INTO that only its select list can have caused.
 
-    MySQL doesn't fail for a warning from a condition or an aggregate.
+    MySQL doesn't fail for a warning from a condition, a sort or an aggregate.
     """
     words = [token.upper() for token in query.tokens] if ctx.warnings else []
-    clauses = set(words[words.index("FROM") :] if "FROM" in words else ())
+    end = words.index("FROM") if "FROM" in words else len(words)
+    items, clauses = set(words[:end]), set(words[end:])
+    if "BY" in clauses or not items & {"(", "+", "-", "*", *_DIVISIONS}:
+        return
     if any(word in _AGGREGATES and following == "(" for word, following in pairwise(words)):
         return
     for warning in list(ctx.warnings):
         if warning.errno == 1365:
-            is_from_item = not clauses & _DIVISIONS
+            is_from_item = bool(items & _DIVISIONS) and not clauses & _DIVISIONS
         else:
-            may_compare = warning.errno == 1292 and not warning.message.startswith("Truncated incorrect INTEGER")
-            is_from_item = "(" not in clauses and not (may_compare and clauses & {"WHERE", "JOIN", "HAVING", "BY"})
+            may_compare = not (
+                warning.message.startswith("Truncated incorrect INTEGER") and items & {"CAST", "CONVERT"}
+            )
+            is_from_item = "(" not in clauses and not (may_compare and clauses & {"WHERE", "JOIN", "HAVING"})
         if is_from_item:
             _raise_if_strict(ctx, warning)
 

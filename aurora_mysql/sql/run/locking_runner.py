@@ -65,7 +65,7 @@ async def read_with_locks(
     if not tx.engine.is_writer or not locks or any(lock.on_conflict == "Skip" for lock in locks.values()):
         return None
     if not tx.locks_ranges:
-        if len(locks) > 1 and any(lock.at_read_committed for lock in locks.values()):
+        if any(lock.at_read_committed and (len(locks) > 1 or not lock.is_required) for lock in locks.values()):
             await runner.try_lock(plan.without_values)
         return None
     if runner.is_large and _may_escalate(plan, tx) and try_lock_whole_table(tx, next(iter(locks)).table):

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import Any
 
 import pyarrow as pa
 
+from aurora_mysql.catalog.values.wide_decimal import is_wide, to_bignum
 from aurora_mysql.engine.client_session import note_duckdb_reason
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.rows.arrow_rows import arrow_type
@@ -44,7 +46,10 @@ async def load_system_tables(
         for index, (_, kind) in enumerate(use.relation.columns):
             if time_slice.is_over():
                 await time_slice.yield_now()
-            arrays.append(_build_array([row[index] for row in rows], arrow_type(kind)))
+            values = [row[index] for row in rows]
+            if is_wide(kind):
+                values = [to_bignum(value) if isinstance(value, Decimal) else value for value in values]
+            arrays.append(_build_array(values, arrow_type(kind)))
         tables[use.name] = pa.table(arrays, names=[name for name, _ in use.relation.columns])
     return tables
 

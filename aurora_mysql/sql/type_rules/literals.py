@@ -142,8 +142,6 @@ def value_type(value: Any) -> types.SqlType:
     if isinstance(value, dt.timedelta):
         return types.time(6 if value.microseconds else 0)
     if isinstance(value, CollatedText):
-        if "_" not in value.collation:
-            return SqlType("string", literal_charset=value.collation)
         return SqlType("string", collation=value.collation, coercible=True, irregular=True)
     return types.STRING
 

@@ -269,6 +269,8 @@ def _unify_strings(non_null: list[SqlType]) -> SqlType:
     if not collations:
         return SqlType("string", irregular=irregular, literal_charset=non_null[0].literal_charset if non_null else None)
     collation, level = reduce(merge_collations, collations)
+    if level == 1 and all(own == 4 for _, own in collations):  # as for two user variables
+        collation, level = collations[0]
     return SqlType("string", collation=collation, conflict=level == 1, coercible=level == 4, irregular=irregular)
 
 

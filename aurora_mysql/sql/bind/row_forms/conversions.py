@@ -211,7 +211,7 @@ def to_bytes(value: Expr) -> Expr:
     if t.kind == "bit" and t.declared is not None:
         return cast(types.BINARY, value, "bit_bytes", ((t.declared.length or 1) + 7) // 8)
     if (codec := t.byte_codec) is not None:
-        return tree.PythonCall(types.BINARY, (value,), function=python(str.encode, codec))
+        return tree.PythonCall(types.BINARY, (value,), function=python(str.encode, codec, "replace"))
     return value if t.kind == "binary" else cast(types.BINARY, to_text(value), "bytes")
 
 

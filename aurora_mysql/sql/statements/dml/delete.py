@@ -125,7 +125,7 @@ def plan_delete(ast: exp.Expression, plan_ctx: PlanContext) -> Plan:
     locks = LockRules(shared if names else exclusive, shared, {name.lower(): exclusive for name in names or ()})
     rows = bind_target_rows(ast, source, [], plan_ctx, targets=names, state=state)
     if tables.deleted:
-        check_safe_join(rows)
+        check_safe_join(ast, rows)
     query = compile_target_rows(rows, locks=locks)
     stateful = None if state is None else StatefulWrite(state, query, 0, plan_ctx)
     plan = DeletePlan(plan_ctx, query, stateful, ignore=bool(ast.meta.get("ignore")), is_joined=bool(joins))

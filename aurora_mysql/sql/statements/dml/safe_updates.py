@@ -13,11 +13,12 @@ from aurora_mysql.sql.bind.target_rows import TargetRows
 from aurora_mysql.sql.bound_tree.tree import TableSource
 from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.plan.joins import AccessPlanner, Loop
+from aurora_mysql.sql.statements.select.locking import reads_no_rows
 
 
-def check_safe_join(rows: TargetRows) -> None:
+def check_safe_join(ast: exp.Expression, rows: TargetRows) -> None:
     """Raise 1175 for a multi-table statement, unless some join order finds the rows of each target by an index."""
-    if not rows.queries.context.settings.sql_safe_updates:
+    if not rows.queries.context.settings.sql_safe_updates or reads_no_rows(ast, rows.queries.context.plan_ctx):
         return
     planner, select = rows.queries.planner, rows.query.reads
     reference, aliases = planner.plan(select), {target.alias for target in rows.targets}

@@ -264,7 +264,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     written = Lock(mode, at_read_committed=True, may_be_semi_consistent=True, is_required=True)
     rows = bind_target_rows(ast, source, extras, plan_ctx, targets=list(targets), state=state)
     if joins:
-        check_safe_join(rows)
+        check_safe_join(ast, rows)
     query = compile_target_rows(rows, locks=LockRules(shared, shared, {name.lower(): written for name in targets}))
     width, ignore = max(len(one.table.columns) for one in query.targets), bool(ast.meta.get("ignore"))
     stateful = None if state is None else StatefulWrite(state, query, width, plan_ctx)

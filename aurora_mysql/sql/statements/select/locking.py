@@ -82,8 +82,8 @@ def mark_unlocked_tables(statement: BoundStatement, rules: LockRules | None) -> 
 
 
 def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
-    """Return True for a query with ``WHERE 1 = 0`` or the like, with which clients ask for the columns of tables."""
-    if (where := ast.args.get("where")) is None or not ast.args.get("from_"):
+    """Return True for ``WHERE 1 = 0`` or the like, with which clients ask for the columns of tables."""
+    if (where := ast.args.get("where")) is None or (isinstance(ast, exp.Query) and not ast.args.get("from_")):
         return False
     test = unwrap(where.this)
     operands = [test.this, test.expression] if isinstance(test, exp.EQ | exp.NEQ) else [test]
@@ -91,7 +91,7 @@ def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
         return False
     plan_ctx.pin_literals(test)
     left, right, *_ = *(int(one.this) for one in operands), 0
-    return (left == right) != isinstance(test, exp.EQ) and len(list(ast.find_all(exp.Query))) == 1
+    return (left == right) != isinstance(test, exp.EQ) and all(query is ast for query in ast.find_all(exp.Query))
 
 
 def find_rows_to_lock(ast: exp.Select, statement: BoundStatement, clause: LockClause) -> TargetQuery | None:

@@ -174,7 +174,8 @@ def _materialize_sources(select: exp.Select, plan_ctx: PlanContext, planner: Pla
     """Handle a correlated locking subquery by materializing, and thus locking, all rows of its tables."""
     locks, tables = select.args.pop("locks"), []
     for source in list(select.find_all(exp.Table)):
-        if source.parent_select is select and (source.db or plan_ctx.database, source.name) in plan_ctx.catalog.tables:
+        key, catalog = (source.db or plan_ctx.database, source.name), plan_ctx.catalog
+        if source.parent_select is select and (key in catalog.tables or key in catalog.views):
             rows = exp.Select(expressions=[exp.Star()], from_=exp.From(this=source.copy()), locks=[locks[0].copy()])
             source.replace(rows.subquery(exp.to_identifier(source.alias_or_name, quoted=True), copy=False))
             tables.append(materialize(rows, plan_ctx, planner))

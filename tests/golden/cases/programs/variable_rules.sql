@@ -33,7 +33,8 @@ DROP TABLE made;
 -- end
 SELECT code, old INTO @c, @o FROM item;
 SET @d = 1.5, @z = NULL, @e = _latin1'a';
-SELECT 1 FROM item WHERE @c <> '7UP' AND HEX(@o) = 'E9' AND CHARSET(@e) = 'latin1' AND COERCIBILITY(@z) = 2 AND old = @o;
+SET @wide = '日';
+SELECT 1 FROM item WHERE @c <> '7UP' AND HEX(CONCAT(@o, @wide)) = 'C3A9E697A5' AND COERCIBILITY(@z) = 2 AND old = @o;
 CREATE TABLE made SELECT @n, @d, @z, @o, @never;
 SELECT * FROM made;
 SET @c = '7up';

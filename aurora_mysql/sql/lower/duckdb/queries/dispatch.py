@@ -51,7 +51,8 @@ def lower_query(lowering: Lowering, query: BoundQuery) -> QuerySql:
 def _lower_filled(lowering: Lowering, query: FilledQuery) -> QuerySql:
     # DISTINCT and set operations rely on the DuckDB collations of their columns, which Arrow doesn't carry.
     columns = [TypedSql(f"c{number}", column.type) for number, column in enumerate(query.columns, 1)]
-    rows = QuerySql(f"SELECT * FROM {query.use.name}", columns)
+    items = (f"CAST({e.sql} AS BIGNUM) AS {e.sql}" if e.type.kind == "wide" else e.sql for e in columns)
+    rows = QuerySql(f"SELECT {', '.join(items)} FROM {query.use.name}", columns)
     return cast_columns(rows, query.columns, query.columns, lowering.builder.alias("u"))
 
 
