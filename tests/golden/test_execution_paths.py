@@ -118,6 +118,17 @@ def test_executors_return_rows_in_the_same_order(cluster: Cluster, seed: int, ro
     assert counts["in_duckdb"] < counts["queries"] * 0.7
 
 
+def test_an_aggregation_gets_the_same_rows_of_a_limited_union(cluster: Cluster) -> None:
+    page = "SELECT id FROM (SELECT id, k FROM t UNION SELECT id + 100, k FROM t) u ORDER BY k LIMIT 3"
+    with closing(Session(cluster.address(), "admin", PASSWORD)) as session:
+        session.prepare("limited_union")
+        session.run("CREATE TABLE t (id INT PRIMARY KEY, k INT)")
+        session.run("INSERT INTO t VALUES " + ", ".join(f"({n}, 0)" for n in range(1, 50)))
+        for setting in ("ON", "OFF"):
+            session.run(f"SET aurora_memory_plans = {setting}")
+            assert session.run(f"SELECT SUM(id) FROM ({page}) p").rows == [["6"]]
+
+
 def test_random_expressions_store_the_same_values(ways: dict[str, ExecutionPath]) -> None:
     assert not [found for seed in range(2) for found in differing_values(ways["text"], seed, 50)]
 

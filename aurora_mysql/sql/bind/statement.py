@@ -72,9 +72,14 @@ class StatementBinder:
             items = (tree.ColumnRef(one.type, source=source, position=at) for at, one in enumerate(filled.outputs))
             rows = Select(sources=source, items=tuple(items)) if filled.has_row_form else UNSUPPORTED_QUERY
             return FilledQuery(filled.outputs, rows, use)
-        with_ = node.args.get("with_")
-        scope, ctes = (parent, []) if with_ is None else bind_with(self, with_, parent)
-        query = self._bind_body(node, scope)
+        with_, consumers = node.args.get("with_"), self.consumers
+        if node.args.get("limit") is not None:
+            self.consumers = 0  # The order of its sources decides which rows an outer aggregation gets.
+        try:
+            scope, ctes = (parent, []) if with_ is None else bind_with(self, with_, parent)
+            query = self._bind_body(node, scope)
+        finally:
+            self.consumers = consumers
         query.ctes = (*ctes, *query.ctes)
         self.output_count += len(query.columns)
         return query
