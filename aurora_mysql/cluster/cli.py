@@ -24,6 +24,7 @@ from aurora_mysql.cluster.commands.copy import CopyCommands
 from aurora_mysql.cluster.commands.health import assess_health
 from aurora_mysql.cluster.commands.help import add_help_commands
 from aurora_mysql.cluster.commands.key import KeyCommands
+from aurora_mysql.cluster.commands.load import LoadCommand
 from aurora_mysql.cluster.commands.logs import LogCommands
 from aurora_mysql.cluster.commands.machines import FleetCommands, add_node_options, parse_node_options
 from aurora_mysql.cluster.commands.manager import ManagerCommands
@@ -149,6 +150,7 @@ def _build_parser() -> argparse.ArgumentParser:
     MigrateCommands(_load_config).add_to(command)
     KeyCommands(_load_config).add_to(command)
     LogCommands(_load_config).add_to(command)
+    LoadCommand(_load_config, _call_supervisor).add_to(command)
     ManagerCommands(_load_config).add_to(command)
     ManagerStateCommands(_load_config).add_to(command)
     ServiceCommands(_load_config, _call_supervisor).add_to(command)

@@ -3,6 +3,7 @@ from pathlib import Path
 from typing import IO, Any, Literal, TypeAlias, TypeVar, final, overload
 
 _Row: TypeAlias = tuple[Any, ...]
+_State: TypeAlias = Literal["running", "lock_wait", "page_wait", "commit_queued", "committing"]
 _Mode: TypeAlias = Literal["IS", "IX", "KS", "S", "U", "X"]
 #: The id of an owner of locks, and that of its session.
 _Owner: TypeAlias = tuple[int, int]
@@ -260,6 +261,10 @@ class Core:
     def take_records(self) -> list[_Row]: ...
     def take_totals(self) -> list[tuple[_Row, _Row]]:
         """Return the slowest execution and the totals of each statement that has run without a record."""
+    def take_samples(self) -> list[tuple[int, _State, _Row]]:
+        """Return the session id, state and record of each statement that waits, or ran when a second began."""
+    def describe_holder(self, session_id: int, owner_id: int) -> tuple[float | None, _Row | None]:
+        """Return the age of an owner's transaction, and the record of its session's current or last statement."""
     def take_hits(self) -> dict[int, int]: ...
     def take_counts(self) -> list[int]: ...
 

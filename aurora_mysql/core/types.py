@@ -156,6 +156,10 @@ class NativeRecord(NamedTuple):
     rows_affected: int
 
 
+#: What the statement of a native session is doing.
+NativeState = Literal["running", "lock_wait", "page_wait", "commit_queued", "committing"]
+
+
 class NativeTotals(NamedTuple):
     """The sums of several executions of one statement. `buckets` has a count and a total time per latency bucket."""
 

@@ -11,6 +11,7 @@ from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.locks.manager import LockingSession, next_session_id
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.redo.record import TableChange
 
 
@@ -27,6 +28,7 @@ class ClientSession(LockingSession, Protocol):
     autocommit: bool
     variables: Mapping[str, Any]
     seen_lsn: int
+    wait: Wait
     used_duckdb: bool
     duckdb_reason: DuckDbReason | None
     table_locks: dict[tuple[str, str], str]
@@ -56,6 +58,7 @@ class NoSession:
     autocommit: bool = True
     variables: Mapping[str, Any] = field(default_factory=dict)
     seen_lsn: int = 0
+    wait: Wait = Wait.CPU
     used_duckdb: bool = False
     duckdb_reason: DuckDbReason | None = None
     table_locks: dict[tuple[str, str], str] = field(default_factory=dict)

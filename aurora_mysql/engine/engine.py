@@ -28,6 +28,7 @@ from aurora_mysql.engine.options import EngineOptions
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.engine.xa.registry import XaRegistry
 from aurora_mysql.errors import CheckpointBlockedError, MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
@@ -295,9 +296,12 @@ class Engine(EngineState):
             )
             self.commit_log.annotate(commit, ctx)
             if statements and commit.schema is not None:
-                lsn = await self.apply_queue.run_schema_change(commit.schema, partial(self._log_schema, commit))
+                with Waiting(ctx, Wait.DUCKDB):
+                    lsn = await self.apply_queue.run_schema_change(
+                        commit.schema, partial(self._log_schema, commit, ctx)
+                    )
             else:
-                lsn = await self._log_schema(commit)
+                lsn = await self._log_schema(commit, ctx)
                 await self.apply_queue.wait(lsn)
             ctx.schema_changes = ()
             if changes:
@@ -306,14 +310,15 @@ class Engine(EngineState):
             ctx.seen_lsn = max(ctx.seen_lsn, lsn)
             return lsn
 
-    async def _log_schema(self, commit: Commit) -> int:
+    async def _log_schema(self, commit: Commit, ctx: ClientSession) -> int:
         """Make a schema change durable and return its LSN.
 
         Unlike other commits, this waits out an unknown outcome (1180), because the catalog and locks depend on it.
         """
         decided = asyncio.Event()
         try:
-            return await self.commit_log.commit(commit, decided.set)
+            with Waiting(ctx, Wait.COMMIT):
+                return await self.commit_log.commit(commit, decided.set)
         except MySQLError:
             await decided.wait()
             if not 0 < commit.lsn <= self.visible_lsn:

@@ -45,6 +45,10 @@ class NativeCommits:
         self.on_records: Callable[[], None] = lambda: None
         self._loop.add_reader(self._core.fileno(), self._poll)
 
+    @property
+    def is_throttled(self) -> bool:
+        return self._pause is not None
+
     def close(self) -> None:
         self._loop.remove_reader(self._core.fileno())
         if self._pause is not None:

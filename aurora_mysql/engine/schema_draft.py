@@ -147,7 +147,7 @@ class SchemaDraft:
         sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
         async with aclosing(await query_stream(tx, sql, tables=[table], latest=True)) as batches:
             async for rows in batches:
-                await engine.wait_to_commit()
+                await engine.wait_to_commit(self._ctx)
                 change = TableChange(draft.id, rows, (), RowsBefore())
                 await engine.commit_log.commit(Commit(changes=[change], gtid_count=0))
         self._add_step(CatalogDelta(tables={(table.database, table.name): draft}), copied=table)
@@ -243,7 +243,7 @@ class SchemaDraft:
 
     async def _publish(self) -> None:
         engine, (changes, _) = self._engine, await self._tx.freeze()
-        await engine.wait_to_commit()
+        await engine.wait_to_commit(self._ctx)
         async with engine.with_table_exclusive(self._ctx, ()):
             delta, private = self._private.split(self._merge_changes())
             self._check_conflicts(delta)

@@ -38,6 +38,7 @@ from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
 from aurora_mysql.engine.rowstore.row_store import RowStore
 from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
+from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.frames import PreparedIndexes
 from aurora_mysql.redo.record import Commit
@@ -200,11 +201,12 @@ class EngineState:
         of_readers = min(self.get_reader_pressure(), MAX_READER_PRESSURE)
         return max(self.apply_queue.pressure, self.row_store.file.pressure, of_readers)
 
-    async def wait_to_commit(self) -> None:
+    async def wait_to_commit(self, session: WaitingSession) -> None:
         """Wait for the throttle, and until both stores have room."""
-        if delay_s := self.throttle.get_delay_s(time.monotonic()):
-            await asyncio.sleep(delay_s)
-        await self.wait_for_capacity()
+        with Waiting(session, Wait.THROTTLING):
+            if delay_s := self.throttle.get_delay_s(time.monotonic()):
+                await asyncio.sleep(delay_s)
+            await self.wait_for_capacity()
 
     def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
         self.write_guard = guard

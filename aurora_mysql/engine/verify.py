@@ -16,6 +16,7 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.queries import query_stream
 from aurora_mysql.engine.transaction.row_reads import get_from_duckdb
+from aurora_mysql.engine.transaction.transaction import Transaction
 
 _MAX_REPORTED = 100
 _BATCH_ROWS = 64
@@ -43,16 +44,16 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
                     if time_slice.is_over():
                         await time_slice.yield_now()
                     key = stored.keys.row_key(row)
-                    found = await read_cached(engine.executor, partial(stored.get, key, tx.snapshot_lsn))
+                    found = await read_cached(engine.executor, partial(stored.get, key, tx.snapshot_lsn), tx.ctx)
                     counts[hash(key) % _BUCKETS] += found is None or len(found)
                     if found is not None and list(found) != [row] and len(mismatches) < _MAX_REPORTED:
                         mismatches.append(key)
         finally:
             await stream.aclose()
-        async for key in _scan_keys(engine, stored, tx.snapshot_lsn, time_slice):
+        async for key in _scan_keys(tx, stored, time_slice):
             counts[hash(key) % _BUCKETS] -= 1
         if min(counts.values(), default=0) < 0:
-            async for key in _scan_keys(engine, stored, tx.snapshot_lsn, time_slice):
+            async for key in _scan_keys(tx, stored, time_slice):
                 is_suspect = counts[hash(key) % _BUCKETS] < 0 and len(mismatches) < _MAX_REPORTED
                 if is_suspect and await get_from_duckdb(tx, table, key) is None:
                     mismatches.append(key)
@@ -61,11 +62,13 @@ async def find_mismatched_keys(engine: Engine, ctx: ClientSession, table: Table)
         await tx.rollback()
 
 
-async def _scan_keys(engine: Engine, stored: TableRows, lsn: int, time_slice: TimeSlice) -> AsyncIterator[Key]:
+async def _scan_keys(tx: Transaction, stored: TableRows, time_slice: TimeSlice) -> AsyncIterator[Key]:
     """Yield the table's keys in the row store, for as long as the row store can read them at `lsn`."""
     last: Key = ()
     while rows := await read_cached(
-        engine.executor, partial(stored.scan, 0, ((last, ()),), lsn, _BATCH_ROWS, offset=1 if last else 0)
+        tx.engine.executor,
+        partial(stored.scan, 0, ((last, ()),), tx.snapshot_lsn, _BATCH_ROWS, offset=1 if last else 0),
+        tx.ctx,
     ):
         for last in map(stored.keys.row_key, rows):
             yield last

@@ -15,6 +15,7 @@ _READ_MONITORING = (
 )
 _MANAGE_SCALING = ("application-autoscaling:*", "cloudwatch:PutMetricAlarm", "cloudwatch:DeleteAlarms")
 _NOTIFY = ("sns:ListSubscriptions", "sns:ListTopics", "sns:Publish")
+_LOAD_HISTORIES = "arn:aws:pi:*:*:metrics/rds/*"
 
 
 def _define(name: str, description: str, *grants: tuple[tuple[str, ...], str]) -> tuple[str, dict[str, Any]]:
@@ -42,11 +43,18 @@ AWS_POLICIES = dict(
             "AmazonRDSFullAccess",
             "Allows managing clusters, their scaling, alarms and notifications, but no database login.",
             (("rds:*", *_MANAGE_SCALING, *_NOTIFY, *_READ_MONITORING), "*"),
+            (("pi:*",), _LOAD_HISTORIES),
         ),
         _define(
             "AmazonRDSReadOnlyAccess",
             "Allows viewing clusters and their metrics and logs.",
             (("rds:Describe*", "rds:ListTagsForResource", *_READ_MONITORING), "*"),
+        ),
+        _define(
+            "AmazonRDSPerformanceInsightsReadOnly",
+            "Allows reading the history of load, with the statements of all accounts.",
+            (("rds:DescribeDBInstances", "rds:DescribeDBClusters"), "*"),
+            (("pi:Describe*", "pi:Get*", "pi:List*"), _LOAD_HISTORIES),
         ),
         _define(
             "service-role/AmazonRDSEnhancedMonitoringRole",

@@ -59,6 +59,7 @@ _MODULES = (
     "logs.groups",
     "logs.group_settings",
     "logs.downloads",
+    "pi.actions",
 )
 
 SERVICES: tuple[Service, ...] = tuple(

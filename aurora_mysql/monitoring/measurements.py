@@ -12,12 +12,12 @@ _PREFIX = "aurora_mysql_"
 def flatten_families(families: Iterable[Family]) -> dict[str, float]:
     """Return the values by their Prometheus name without the common prefix.
 
-    The label `kind` is appended after a colon, as in "statements_total:select". A histogram yields "NAME_sum" and
-    "NAME_count". Families with other labels are left out.
+    The label `kind` or `wait` is appended after a colon, as in "statements_total:select". A histogram yields
+    "NAME_sum" and "NAME_count". Families with other labels are left out.
     """
     values: dict[str, float] = {}
     for family in families:
-        if family.labels not in ((), ("kind",)):
+        if family.labels not in ((), ("kind",), ("wait",)):
             continue
         name = family.name.removeprefix(_PREFIX)
         for labels, value in family.samples.items():

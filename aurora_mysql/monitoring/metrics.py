@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, get_args
 
 from aurora_mysql.engine.rowstore.warming import Activity
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.monitoring.families import Family, Labels, counter, gauge, state_gauge
 from aurora_mysql.sql.context.statistics.statement_stats import KINDS, StatementTimes, kind_of
 from aurora_mysql.storage.chunks.scrubber import ChunkScrubStatus
@@ -100,6 +101,12 @@ def collect_fallbacks(recorder: StatementRecorder) -> Sequence[Family]:
                "Statements that ran a DuckDB query, by reason.", ("reason",),
                {(reason.value,): count for reason, count in recorder.duckdb_counts.items()}),
     )  # fmt: skip
+
+
+def collect_load(seconds: Mapping[Wait, int]) -> Sequence[Family]:
+    text = "DBLoad: time that sessions have spent running or waiting, sampled once a second."
+    samples: dict[tuple[str, ...], float] = {(wait.value,): count for wait, count in seconds.items()}
+    return (Family("aurora_mysql_load_seconds_total", "counter", text, ("wait",), samples),)
 
 
 def collect_engine(engine: Engine) -> Sequence[Family]:

@@ -91,7 +91,7 @@ class QueryLogs:
         #: Completed when the log thread has written everything that was queued before this future was created.
         self._flushed: asyncio.Future[None] | None = None
         services.connection_events.consumer = self._add_connection_event
-        services.engine.locks.on_deadlock = partial(log_deadlock, services)
+        services.engine.locks.deadlock_listeners.append(partial(log_deadlock, services))
         services.variables.watch(self._read_variables)
         self._read_variables()
 

@@ -33,6 +33,7 @@ PAGES = [*INSTALLING_PAGES, "docs/tutorial.md", "docs/postgresql.md"]
 GUIDES = [
     "upgrades",
     "monitoring",
+    "load",
     "routing",
     "analytics",
     "backups",

@@ -98,6 +98,14 @@ def test_every_machine_routes_to_writer_and_local_reader(fleet: Fleet) -> None:
     assert [health(fleet, 2, path) for path in paths] == [503, 200, 200, 503, 400, 200]
 
 
+def test_another_machine_reads_the_writers_history_of_load(fleet: Fleet) -> None:
+    fleet.query(1, "SELECT SLEEP(1.5)")
+    report = wait_for(
+        lambda: "SLEEP" in (text := fleet[3].run("load", "--json", "--top", "50")) and text, 30, "a sample"
+    )
+    assert "instance-1" in [instance["name"] for instance in json.loads(report)["instances"]]
+
+
 def test_routing_and_write_forwarding_reach_other_machines(fleet: Fleet) -> None:
     fleet.query(2, "CREATE DATABASE routed", "routing")
     fleet.query(2, "CREATE TABLE routed.t (i INT PRIMARY KEY)", "routing")

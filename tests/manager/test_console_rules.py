@@ -7,9 +7,9 @@ import pytest
 from aurora_mysql.iam.identities import Identities
 from aurora_mysql.manager.console import logins
 from aurora_mysql.manager.console.activity import build_chains, merge_digests
-from aurora_mysql.manager.console.formatting import compact_digest
 from aurora_mysql.manager.console.hosts import is_own_host
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.util.display import compact_digest
 
 IDENTITIES = Identities(
     {

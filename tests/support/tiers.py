@@ -83,6 +83,7 @@ SMOKE = (
     "tests/manager/test_iam_login.py::test_iam_login",
     # Operation, monitoring and upgrades
     "tests/cluster/test_detached_start.py::test_start_returns_when_the_urls_work",
+    "tests/cluster/test_load_history.py::test_an_idle_blocker_is_named_with_its_last_statement[core]",
     "tests/cluster/test_metrics.py",
     "tests/cluster/test_query_logs.py",
     "tests/cluster/test_released_data.py::test_released_data_opens[1cd772d/plain",

@@ -465,8 +465,8 @@ def join_relative_times(arguments: list[str]) -> list[str]:
     """Rewrite ``--to -5m`` as ``--to=-5m``, because argparse would parse the relative time as an option."""
     joined: list[str] = []
     for argument in arguments:
-        if joined and joined[-1] == "--to" and re.match(r"-\d", argument):
-            joined[-1] = f"--to={argument}"
+        if joined and joined[-1] in ("--to", "--since", "--until") and re.match(r"-\d", argument):
+            joined[-1] += f"={argument}"
         else:
             joined.append(argument)
     return joined

@@ -46,6 +46,7 @@ EXAMPLES = {
     "upgrade": ("upgrade",),
     "verify": ("verify", "verify shop shop.item"),
     "logs": ("logs audit", "logs slow --instance instance-1", "logs general --follow"),
+    "load": ("load --since 15m", "load --since 22:40 --until 22:45", "load --since 1h --statement 4f2a9c"),
     "password": ("password reset",),
     "restore": (
         "restore --to -10m restored",

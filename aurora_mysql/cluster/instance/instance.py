@@ -25,6 +25,7 @@ from aurora_mysql.cluster.instance.engine_options import build_engine_options
 from aurora_mysql.cluster.instance.full_disk import DiskSpaceReclaimer
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
 from aurora_mysql.cluster.instance.internal_sql import run_internal_sql
+from aurora_mysql.cluster.instance.load_recording import LoadRecording
 from aurora_mysql.cluster.instance.log_settings import build_log_options, build_log_variables
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
@@ -50,6 +51,7 @@ from aurora_mysql.errors import (
     StorageError,
     mysql_error,
 )
+from aurora_mysql.load_history.summary import Histories
 from aurora_mysql.query_logs.service import QueryLogs
 from aurora_mysql.replication.service import Replication
 from aurora_mysql.session.mysql.server import SqlServer
@@ -99,6 +101,7 @@ class Instance(InstanceContext):
         self._read_server: ReadServer | None = None
         self._parameters: GroupParameters | None = None
         self._backtrack_runner = BacktrackRunner(self, self._role)
+        self._load_recording: LoadRecording | None = None
         self._follows_upgrade = False
         self._processes = ProcessList()
         self._executor: Executor | None = None
@@ -135,6 +138,8 @@ class Instance(InstanceContext):
                 task.cancel()
             if self.query_logs is not None:
                 await self.query_logs.close()
+            if self._load_recording is not None:
+                await self._load_recording.stop()
             self._heartbeat.stop()
             await self._metrics.stop()
             await self._control.stop()
@@ -241,6 +246,10 @@ class Instance(InstanceContext):
             self.directory.token(), lambda: self._routing.list_read_ports(self._role.stream)
         )
         self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
+        services.load_histories = Histories(self.directory.load_histories, self.root)
+        if config.load_sampling:
+            self._load_recording = LoadRecording(self, services)
+            self._metrics.load_sampler = self._load_recording.sampler
         executor = self._executor = Executor(services)
         self._scheduler = EventScheduler(executor)
         self.replication = Replication(executor, reader.first_lsn)

@@ -1,4 +1,4 @@
-"""Run one statement for the manager, with all privileges and without a client connection."""
+"""Run one statement for the manager, by default with all privileges, and without a client connection."""
 
 from __future__ import annotations
 
@@ -24,17 +24,25 @@ _TIMEOUT_S = 30.0
 
 
 async def run_internal_sql(
-    executor: Executor, sql: str, params: Sequence[Value] = (), max_rows: int = 1000
+    executor: Executor,
+    sql: str,
+    params: Sequence[Value] = (),
+    max_rows: int = 1000,
+    database: str = "",
+    account: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Return `columns` (names), `rows`, `affected`, and `truncated` if rows were left out. Raises ControlError.
 
     The session is not in the process list, and its statement is neither logged nor counted in the digests, so that
-    monitoring doesn't show up in its own results.
+    monitoring doesn't show up in its own results. With the user and the host of an `account`, the session has only the
+    privileges that a login of that account starts with.
     """
-    user = INTERNAL_USER
+    user = executor.find_account(*account) if account else INTERNAL_USER
+    if user is None:
+        raise ControlError(f"the account {'@'.join(account)} no longer exists")
     ctx = SessionContext(executor.services.processes.next_id(), user, user.user, user.host)
-    executor.services.variables.begin_session(ctx)
-    ctx.autocommit = True
+    (executor.begin_session if account else executor.services.variables.begin_session)(ctx)
+    ctx.autocommit, ctx.database = True, database
     timer = asyncio.get_running_loop().call_later(_TIMEOUT_S, lambda: ctx.interrupt(whole_connection=True))
     try:
         answer: dict[str, Any] = {"columns": [], "rows": [], "affected": 0, "truncated": False}

@@ -18,6 +18,7 @@ from aurora_mysql.monitoring import metrics
 from aurora_mysql.monitoring.exposition import render_metrics
 from aurora_mysql.monitoring.families import Family
 from aurora_mysql.monitoring.health import HealthCheck
+from aurora_mysql.monitoring.load_sampler import LoadSampler
 from aurora_mysql.monitoring.log_metrics import collect_query_logs
 from aurora_mysql.monitoring.machine_metrics import collect_machines
 from aurora_mysql.monitoring.measurements import flatten_families
@@ -51,6 +52,7 @@ class InstanceMetrics:
         self._backup_probe = BackgroundProbe[str, BackupStats | None]("metrics", _BACKUP_STATS_INTERVAL_S)
         #: The listening port, or 0 if there is none.
         self.port = 0
+        self.load_sampler: LoadSampler | None = None
 
     async def start(self) -> None:
         """Listen on the configured port. If it can't be bound, the instance still serves its clients."""
@@ -106,6 +108,8 @@ class InstanceMetrics:
             families += metrics.collect_fallbacks(services.statements)
             if services.certificate is not None and services.certificate.validity is not None:
                 families += metrics.collect_certificate(services.certificate.validity[1].timestamp())
+        if self.load_sampler is not None:
+            families += metrics.collect_load(self.load_sampler.seconds)
         if instance.query_logs is not None:
             families += collect_query_logs(instance.query_logs.logs, instance.query_logs.exports)
         if engine is not None:

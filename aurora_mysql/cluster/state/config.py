@@ -168,6 +168,9 @@ class ClusterConfig:
     min_examined_row_limit: int = 0
     general_log: bool = False
     query_log_bytes: int = 100_000_000
+    load_sampling: bool = True
+    load_retention_s: float = 7 * 86_400.0
+    load_history_bytes: int = 200_000_000
     cloudwatch_exports: str = ""
     cloudwatch_region: str = ""
     cloudwatch_endpoint: str = ""
@@ -395,6 +398,7 @@ SECTIONS: dict[str, dict[str, str]] = {
         "general_log": "general_log",
         "max_bytes": "query_log_bytes",
     },
+    "load": {"enabled": "load_sampling", "retention_s": "load_retention_s", "max_bytes": "load_history_bytes"},
     "cloudwatch": {"exports": "cloudwatch_exports", "region": "cloudwatch_region", "endpoint": "cloudwatch_endpoint"},
     "manager": {
         "enabled": "manager",

@@ -101,6 +101,8 @@ _RANGES: dict[str, tuple[float, float]] = {
     "long_query_time_s": (0, 365 * 86_400),
     "min_examined_row_limit": (0, 1 << 62),
     "query_log_bytes": (64 << 10, 1 << 40),
+    "load_retention_s": (3600, 731 * 86_400),
+    "load_history_bytes": (1 << 20, 1 << 40),
 }
 _MIN_DISK_CACHE_BYTES = 64 << 20
 _RESERVED_NETWORKS = tuple(map(ipaddress.IPv4Network, ("0.0.0.0/8", "127.0.0.0/16", "224.0.0.0/3")))

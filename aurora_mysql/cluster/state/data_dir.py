@@ -98,6 +98,7 @@ class DataDir:
         self.root = root.absolute()
         self.run = self.root / "run"
         self.logs = self.root / "log"
+        self.load_histories = self.root / "load"
         self.state_path = self.root / "cluster.json"
         self.password_path = self.root / "admin-password"
 

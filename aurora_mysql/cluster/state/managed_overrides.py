@@ -1,4 +1,4 @@
-"""Apply the managed settings `resources`, `backup` and `s3`, which override parts of the configuration file."""
+"""Apply the managed settings `resources`, `backup`, `s3` and `load`, which override parts of the configuration file."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.storage.buckets.access import BucketAccess
 
-RESOURCES, BACKUP, S3_ACCESS = "resources", "backup", "s3"
+RESOURCES, BACKUP, S3_ACCESS, LOAD = "resources", "backup", "s3", "load"
 _MIN_DUCKDB_BYTES, _MIN_ROW_STORE_BYTES = 64 << 20, 1 << 20
 
 
@@ -57,3 +57,8 @@ def apply_backup_windows(config: ClusterConfig, settings: Settings) -> ClusterCo
         backup_retention_s=given.get("retention_s", config.backup_retention_s),
         backtrack_window_s=given.get("backtrack_window_s", config.backtrack_window_s),
     )
+
+
+def choose_load_retention_s(config: ClusterConfig, settings: Settings, instance_id: str) -> float:
+    """Return how long an instance keeps its history of load. `settings` has the API's periods by instance."""
+    return float((settings or {}).get(instance_id, config.load_retention_s))

@@ -18,10 +18,12 @@ from aurora_mysql.cluster.state.instance_list import assign_zone
 from aurora_mysql.cluster.state.managed_overrides import apply_backup_windows
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.cluster.supervisor.instance_requests import InstanceRequests
+from aurora_mysql.cluster.supervisor.load_histories import summarize_machines
 from aurora_mysql.cluster.supervisor.measurements import measure_instances
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.cluster.supervisor.upgrade import RollingUpgrade
 from aurora_mysql.errors import ConfigError, StorageError
+from aurora_mysql.load_history.summary import Histories, Selection
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 
 log = logging.getLogger(__name__)
@@ -46,6 +48,10 @@ class Requests:
         if op == "measure":
             peers = () if fleet is None or args.get("local") else fleet.peers.values()
             return await measure_instances(supervisor.members.values(), peers)
+        if op == "load":
+            histories = Histories(supervisor.directory.load_histories, supervisor.root)
+            machines = {} if fleet is None or args.get("local") else dict(fleet.peers)
+            return await summarize_machines(histories, machines, Selection(*args["selection"]))
         if op == "claim_bucket":
             return await self._claim_bucket(**args)
         if op == RELOAD:

@@ -71,8 +71,8 @@ class LockManager:
         self.sessions: WeakValueDictionary[int, LockingSession] = WeakValueDictionary()
         #: The functions that continue the waiting owners.
         self.on_woken: dict[int, Callable[[], None]] = {}
-        #: Called before a deadlock's victim is rolled back, with its statement if its session doesn't show that.
-        self.on_deadlock: Callable[[str], None] = lambda _: None
+        #: The functions that :meth:`report_deadlock` calls.
+        self.deadlock_listeners: list[Callable[[str], None]] = []
         #: The locks of LOCK TABLES that were granted at once, and those that had to wait.
         self.table_locks_immediate = self.table_locks_waited = 0
         #: The connection ids of the sessions that hold a WRITE lock from LOCK TABLES.
@@ -141,6 +141,11 @@ class LockManager:
         """Return whether another session has a gap lock in a table."""
         return self.native.has_gaps(owner.ids, table_id)
 
+    def report_deadlock(self, victim_sql: str = "") -> None:
+        """Call this before a deadlock's victim is rolled back, with its statement if its session doesn't show that."""
+        for listener in self.deadlock_listeners:
+            listener(victim_sql)
+
     def wake(self, owner_ids: Sequence[int]) -> None:
         """Continue the owners whose waits the core has granted or refused."""
         for owner_id in owner_ids:
@@ -172,7 +177,7 @@ class LockManager:
             del self.on_woken[owner.id]
             session.lock_wait_s += time.perf_counter() - began_s
         if outcome == "deadlock":
-            self.on_deadlock("")
+            self.report_deadlock()
             raise mysql_error(deadlock_errno)
         if is_abandoned or outcome == "timeout":
             raise mysql_error(1317 if is_abandoned else 1205)

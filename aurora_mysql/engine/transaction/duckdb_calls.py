@@ -13,6 +13,7 @@ import duckdb
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.abandoned_queries import InterruptibleCall
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError, mysql_error
 
 _T = TypeVar("_T")
@@ -32,7 +33,8 @@ async def with_cursor(
     if deltas := tx.engine.column_store.deltas:
         if tables is None:
             tables = [delta.table for delta in deltas.values() if delta.table.id in tx.handle.list_tables()]
-        await tx.engine.apply_queue.wait(tx.engine.applied_lsn, tables)
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await tx.engine.apply_queue.wait(tx.engine.applied_lsn, tables)
     memory, index_bytes = tx.engine.column_store.memory, -1
     while True:
         try:
@@ -65,12 +67,14 @@ async def call_duckdb(
     if ctx.kill_query:
         raise mysql_error(1317)
     ctx.used_duckdb = True
-    turn = await engine.admission.enter(ctx, expects_long=tx.expects_long)
+    with Waiting(ctx, Wait.DUCKDB):
+        turn = await engine.admission.enter(ctx, expects_long=tx.expects_long)
     done = asyncio.get_running_loop().run_in_executor(engine.executor, work, cursor)
     call = InterruptibleCall(engine.abandoned_queries, cursor, done)
     ctx.on_kill.append(call.interrupt)
     try:
-        return await call.result()
+        with Waiting(ctx, Wait.DUCKDB):
+            return await call.result()
     except BaseException as error:
         snapshot = engine.read_views.get_snapshot(tx.id)
         if snapshot is not None and cursor is snapshot.cursor:

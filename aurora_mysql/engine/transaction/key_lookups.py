@@ -165,11 +165,13 @@ async def read_row_store(tx: Transaction, lookup: KeyLookup, lsn: int) -> Sequen
     keys = [(value,) for value in lookup.values]
     if lookup.key is table.key_index:
         ranges = [(key, key) for key in keys]
-        return await read_cached(tx.engine.executor, lambda: stored.scan(0, ranges, lsn, MAX_ROWS, sort_by_key=True))
+        return await read_cached(
+            tx.engine.executor, lambda: stored.scan(0, ranges, lsn, MAX_ROWS, sort_by_key=True), tx.ctx
+        )
     columns = IndexColumns.of_unique(table, lookup.key)
     if columns is None:
         return None
-    return await read_cached(tx.engine.executor, lambda: ValueLookup(columns, keys).find(stored, lsn))
+    return await read_cached(tx.engine.executor, lambda: ValueLookup(columns, keys).find(stored, lsn), tx.ctx)
 
 
 async def read_snapshot(tx: Transaction, lookup: KeyLookup, snapshot: Snapshot) -> Sequence[Row]:

@@ -13,6 +13,7 @@ from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.row_reads import read_latest
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import KeyValues, Row
 
@@ -177,7 +178,8 @@ async def wait_until_applied(tx: Transaction, table: Table) -> None:
     """Wait until DuckDB has all commits to `table`."""
     last_lsn = get_last_lsn(tx, table)
     if last_lsn > tx.engine.applied_lsn:
-        await tx.engine.apply_queue.wait(last_lsn)
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await tx.engine.apply_queue.wait(last_lsn)
 
 
 @asynccontextmanager

@@ -331,7 +331,7 @@ async def _search_row_store(
     view, wanted = await open_table(tx, table, latest=True), columns.normal(values)
     if view is None:
         return None
-    found = await read_cached(tx.engine.executor, lambda: columns.having(wanted).find(view.stored, view.lsn))
+    found = await read_cached(tx.engine.executor, lambda: columns.having(wanted).find(view.stored, view.lsn), tx.ctx)
     if found is None or not view.own or None in wanted:
         return None if found is None else list(found)
     name, pick = f"values {columns.positions}", make_picker(columns.positions)

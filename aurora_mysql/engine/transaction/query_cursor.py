@@ -37,6 +37,7 @@ from aurora_mysql.engine.transaction.key_lookups import (
 from aurora_mysql.engine.transaction.read_view import open_view_snapshot, sees_newest, take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.transaction.viewed_tables import ViewedTable
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
 from aurora_mysql.util.threads import create_on_thread
@@ -137,7 +138,8 @@ async def _looking_up_newest(
     in_duckdb = list(scanned)
     while True:
         lsn = engine.visible_lsn
-        await engine.apply_queue.wait(_get_last_lsn(tx, in_duckdb), in_duckdb)
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await engine.apply_queue.wait(_get_last_lsn(tx, in_duckdb), in_duckdb)
         begin = partial(open_snapshot, store, 0, (), engine.catalog)
         snapshot = await create_on_thread(engine.executor, begin, partial(end_snapshot, store))
         try:
@@ -166,7 +168,8 @@ async def _reading_newest(
     engine = tx.engine
     # A table without its delta would be at an earlier commit than the others.
     with engine.apply_queue.keeping_merged(tables if len(tables) > 1 else ()):
-        await engine.apply_queue.wait(_get_last_lsn(tx, tables), tables)
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await engine.apply_queue.wait(_get_last_lsn(tx, tables), tables)
         own: list[tuple[Table, dict[Key, Row | None], LargeOverlay | None]] = []
         for table in tables:
             images: dict[Key, Row | None] = {}

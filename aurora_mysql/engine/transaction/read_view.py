@@ -17,6 +17,7 @@ from aurora_mysql.engine.columnstore.snapshot import (
 )
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import mysql_error
 
 
@@ -58,7 +59,8 @@ async def take_view(tx: Transaction) -> int:
         return lsn
     engine = tx.engine
     while engine.row_store.bulk_lsn > engine.applied_lsn:
-        await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await engine.apply_queue.wait(engine.row_store.bulk_lsn, ())
     if not tx.active:
         raise mysql_error(1317)
     return _open_view(tx)
@@ -105,7 +107,8 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up
     lsn = await take_view(tx)
     if engine.read_views.get_snapshot(tx.id) is None:
         # Overlaying a delta would slow each scan down.
-        await engine.apply_queue.wait(engine.applied_lsn, [table for table in tables if table.id not in looked_up])
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await engine.apply_queue.wait(engine.applied_lsn, [table for table in tables if table.id not in looked_up])
     snapshot = await engine.read_views.open(tx.id, lsn)
     if snapshot is None:
         raise mysql_error(1317)

@@ -22,6 +22,7 @@ from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.transaction.duckdb_calls import call_duckdb, with_cursor
 from aurora_mysql.engine.transaction.read_view import open_view_snapshot, take_view
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError
 from aurora_mysql.redo.record import KeyValues, Row
 
@@ -49,7 +50,7 @@ async def read_row(tx: Transaction, table: Table, key: KeyValues) -> Row | None:
         return await read_latest(tx, keys, normal)
     stored = tx.engine.row_store.table(table.id)
     if stored is not None and stored.keys.table is table and await tx.engine.row_store.load(stored, tx.ctx):
-        found = await read_cached(tx.engine.executor, lambda: stored.get(normal, lsn))
+        found = await read_cached(tx.engine.executor, lambda: stored.get(normal, lsn), tx.ctx)
         if found is not None:
             return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)
@@ -124,7 +125,8 @@ def get_stored(tx: Transaction, table: Table) -> TableRows:
 async def wait_for_bulk_changes(tx: Transaction, table: Table) -> TableRows:
     """Wait until DuckDB has the table's bulk changes, and return the table's state in the row store."""
     while (stored := get_stored(tx, table)).bulk_lsn > tx.engine.applied_lsn:
-        await tx.engine.apply_queue.wait(stored.bulk_lsn, ())
+        with Waiting(tx.ctx, Wait.DUCKDB):
+            await tx.engine.apply_queue.wait(stored.bulk_lsn, ())
     return stored
 
 
@@ -144,7 +146,7 @@ async def read_latest(tx: Transaction, keys: TableKeys, normal: Key) -> Row | No
     stored = get_stored(tx, table)
     if stored.readable is None:
         await tx.engine.row_store.load(stored, tx.ctx)
-    found = await read_cached(tx.engine.executor, lambda: stored.get(normal, NEWEST))
+    found = await read_cached(tx.engine.executor, lambda: stored.get(normal, NEWEST), tx.ctx)
     if found is not None:
         return found[0] if found else None
     note_duckdb_reason(tx.ctx, DuckDbReason.NOT_IN_ROW_STORE)

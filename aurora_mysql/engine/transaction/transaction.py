@@ -15,6 +15,7 @@ from aurora_mysql.engine.rows.own_rows import SLICE_ROWS, OwnRows
 from aurora_mysql.engine.rows.temporary_tables import FIRST_ID
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import run_to_end
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.redo.record import Commit, Row, TableChange
 from aurora_mysql.redo.spilled_changes import ChangeSpool
@@ -258,7 +259,7 @@ class Transaction:
             if changes:
                 if engine.global_read_lock.is_requested:
                     await engine.global_read_lock.wait_until_unlocked(self.owner, engine.get_metadata_timeout_s(ctx))
-                await engine.wait_to_commit()
+                await engine.wait_to_commit(ctx)
                 log = engine.commit_log
                 if engine.write_guard is not None and any(map(self._is_guarded, changes)):
                     engine.write_guard(ctx)
@@ -268,7 +269,8 @@ class Transaction:
             raise
         lsn = 0
         if changes:
-            lsn = await log.commit(log.annotate(commit, ctx), self.end_commit)
+            with Waiting(ctx, Wait.COMMIT):
+                lsn = await log.commit(log.annotate(commit, ctx), self.end_commit)
         else:
             self._log_counters()
             self.discard()

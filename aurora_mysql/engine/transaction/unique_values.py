@@ -90,7 +90,9 @@ async def _find_highest_stored(tx: Transaction, table: Table, name: str) -> floa
         return None
     limit = tx.engine.auto_increment.find_highest_relevant(table, name)
     ranges = [((), () if limit is None else (limit,))]
-    rows = await read_cached(tx.engine.executor, lambda: stored.scan(index.number, ranges, NEWEST, 1, backwards=True))
+    rows = await read_cached(
+        tx.engine.executor, lambda: stored.scan(index.number, ranges, NEWEST, 1, backwards=True), tx.ctx
+    )
     return None if rows is None else max([row[position] or 0 for row in rows], default=0)
 
 
@@ -133,7 +135,9 @@ async def _find_committed(tx: Transaction, table: Table, index: Index, value: Ke
     by_values = None if columns is None else stored.layout.by_values.get(columns.positions)
     number = stored.layout.by_prefixes.get(index.name) if by_values is None else by_values.number
     if number is not None and await tx.engine.row_store.load(stored, tx.ctx):
-        found = await read_cached(tx.engine.executor, lambda: stored.scan(number, [(value, value)], NEWEST, MAX_ROWS))
+        found = await read_cached(
+            tx.engine.executor, lambda: stored.scan(number, [(value, value)], NEWEST, MAX_ROWS), tx.ctx
+        )
         if found is not None:
             return found
     if (row := (await wait_for_bulk_changes(tx, table)).unapplied.find_unique(index.name, value)) is not None:

@@ -25,6 +25,7 @@ from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.large_writes import spill_rows
 from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.engine.xa.branch import Xid
 from aurora_mysql.engine.xa.pieces import (
     PIECES_TABLE_KEY,
@@ -219,7 +220,7 @@ class XaRegistry:
         engine = self._engine
         if not engine.is_writer:
             raise mysql_error(1836)
-        await engine.wait_to_commit()
+        await engine.wait_to_commit(ctx)
         owner = engine.locks.create_owner(ctx)
         await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 
@@ -236,7 +237,8 @@ class XaRegistry:
 
         commit_log.annotate(commit, ctx)
         prepared.is_in_flight = True
-        ctx.seen_lsn = max(ctx.seen_lsn, await commit_log.commit(commit, settle, ignores_size_limit=is_end))
+        with Waiting(ctx, Wait.COMMIT):
+            ctx.seen_lsn = max(ctx.seen_lsn, await commit_log.commit(commit, settle, ignores_size_limit=is_end))
 
     async def list_prepared(self) -> list[Xid]:
         """Return the XIDs that are durably prepared. This also works on a reader."""

@@ -45,6 +45,8 @@ _SERVICE_CODES = {
     ("secretsmanager", "InvalidParameterValue"): "InvalidParameterException",
     ("application-autoscaling", "InvalidParameterValue"): "ValidationException",
     ("rds-data", "InvalidParameterValue"): "BadRequestException",
+    ("pi", "InvalidParameterValue"): "InvalidArgumentException",
+    ("pi", "AccessDenied"): "NotAuthorizedException",
     ("sns", "InvalidParameterValue"): "InvalidParameter",
     ("sns", "AccessDenied"): "AuthorizationError",
     ("ec2", "AccessDenied"): "UnauthorizedOperation",

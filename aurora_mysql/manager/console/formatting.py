@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
-import re
 import time
 
 from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.util.display import format_seconds, format_time
 
 _GOOD_STATES = ("available", "ok")
 _BAD_STATES = ("unavailable", "failed", "missing", "corrupt", "silent")
-#: Matches a quoted name, or a space that people wouldn't write.
-_DIGEST_PART = re.compile(r"`((?:[^`]|``)*)`| (?=[,.)] |\)$)|(?<= [.(]) ")
 
 
 def to_seconds(value: float | dt.datetime) -> float:
@@ -30,21 +28,9 @@ def parse_time(text: str) -> dt.datetime:
         ) from None
 
 
-def format_time(value: float | dt.datetime) -> str:
-    moment = value if isinstance(value, dt.datetime) else dt.datetime.fromtimestamp(value, dt.UTC)
-    return f"{moment:%Y-%m-%d %H:%M:%S}"
-
-
 def format_age(value: float | dt.datetime) -> str:
     age_s = time.time() - to_seconds(value)
     return f"{format_seconds(abs(age_s))} {'ago' if age_s > -1 else 'from now'}"
-
-
-def format_seconds(seconds: float) -> str:
-    for unit, unit_s in (("days", 86400), ("h", 3600), ("min", 60)):
-        if seconds >= 2 * unit_s:
-            return f"{int(seconds / unit_s)} {unit}"
-    return f"{int(seconds)} s"
 
 
 def format_ms(value_ms: float | None) -> str:
@@ -58,13 +44,6 @@ def format_ms(value_ms: float | None) -> str:
 
 def format_count(value: float) -> str:
     return f"{round(value):,}"
-
-
-def compact_digest(text: str) -> str:
-    """Return a digest's text without the quotes around simple names and the spaces around punctuation."""
-    return _DIGEST_PART.sub(
-        lambda part: "" if part[1] is None else part[1] if part[1].isidentifier() else part[0], text
-    )
 
 
 def choose_tone(state: str) -> str:

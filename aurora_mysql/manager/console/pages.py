@@ -13,6 +13,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.manager.console import activity, charts
 from aurora_mysql.manager.console.access import KILL_SESSION, LIST_SESSIONS, LIST_STATEMENTS, ClusterAccess, UserAccess
 from aurora_mysql.manager.console.formatting import to_seconds
+from aurora_mysql.manager.console.load import load_history
 from aurora_mysql.manager.console.placement import Placement
 from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError
@@ -142,6 +143,7 @@ class Page:
 CLUSTER_PAGES = {
     "overview": Page(_load_overview, 2),
     "metrics": Page(_load_metrics, 5),
+    "load": Page(load_history, 10),
     "statements": Page(_load_statements, 5),
     "sessions": Page(_load_sessions, 2),
     "events": Page(_load_events, 5),

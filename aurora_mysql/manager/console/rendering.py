@@ -10,6 +10,7 @@ from aiohttp import web
 
 from aurora_mysql.cluster.commands.status import format_size
 from aurora_mysql.manager.console import formatting
+from aurora_mysql.util import display
 from aurora_mysql.util.addresses import format_endpoint
 
 _ENVIRONMENT = jinja2.Environment(
@@ -21,13 +22,14 @@ _ENVIRONMENT = jinja2.Environment(
 )
 _ENVIRONMENT.filters.update(
     age=formatting.format_age,
-    digest=formatting.compact_digest,
+    digest=display.compact_digest,
     endpoint=format_endpoint,
     ms=formatting.format_ms,
     number=formatting.format_count,
-    seconds=formatting.format_seconds,
+    percent="{:.0%}".format,
+    seconds=display.format_seconds,
     size=format_size,
-    time=formatting.format_time,
+    time=display.format_time,
     tone=formatting.choose_tone,
 )
 

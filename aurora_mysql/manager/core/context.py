@@ -169,6 +169,14 @@ class Manager:
             self._components[create] = create(self)
         return cast(T, self._components[create])
 
+    async def ask_all(self, name: str, request: Any) -> list[Any]:
+        """Return the answers to a machine request, from this manager and from those of all reachable machines."""
+        if self.ask_machines is not None:
+            return await self.ask_machines(name, request)
+        return [
+            await next(it.machine_requests[name] for it in self.services if name in it.machine_requests)(self, request)
+        ]
+
     async def invoke(self, principal: Principal | None, service: str, name: str, params: Params) -> Params:
         """Validate, authorize and run an action. Raises ApiError."""
         if self.forward is not None:

@@ -10,11 +10,13 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from aurora_mysql.core._native import TlsSession
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.postgresql.errors import PgError, protocol_violation
 from aurora_mysql.postgresql.messages import HEADER
 from aurora_mysql.session.mysql.auth import MAX_CLEAR_PASSWORD_BYTES
 from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.session.tls import TlsChannel, TlsContext
+from aurora_mysql.sql.context.session import SessionContext
 
 log = logging.getLogger(__name__)
 
@@ -33,6 +35,8 @@ class Channel(asyncio.Protocol):
         self.tls: TlsChannel | None = None
         self.max_message_bytes = MAX_CLEAR_PASSWORD_BYTES
         self.is_closed = False
+        #: The session, once the client has logged in.
+        self.ctx: SessionContext | None = None
         self.on_close: Callable[[], None] | None = None
         #: The times at which the current wait for the client's data, or for the client to read, began.
         self.read_since_s: float | None = None
@@ -94,7 +98,7 @@ class Channel(asyncio.Protocol):
     async def flush(self) -> None:
         self._write()
         while self.paused_since_s is not None or self.is_closed:
-            await self._wait()
+            await self._wait_for_client()
 
     async def receive(self) -> tuple[bytes, bytes]:
         self._message_count += 1
@@ -179,13 +183,20 @@ class Channel(asyncio.Protocol):
         if not self.transport.is_closing():
             self.transport.resume_reading()
         while len(self._input) < size:
-            await self._wait()
+            await self._wait_for_client()
         self._wanted_bytes, self.read_since_s = 0, None
 
     def _take(self, start: int, end: int) -> bytes:
         data = bytes(self._input[start:end])
         del self._input[:end]
         return data
+
+    async def _wait_for_client(self) -> None:
+        if self.ctx is None or self.ctx.running is None:
+            await self._wait()
+            return
+        with Waiting(self.ctx, Wait.CLIENT):
+            await self._wait()
 
     def _wait(self) -> asyncio.Future[None]:
         if self.is_closed:

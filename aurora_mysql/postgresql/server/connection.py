@@ -30,6 +30,7 @@ class Connection:
         self.cancel_key = ctx.connection_id.to_bytes(4) + secrets.token_bytes(4)
         self.is_idle = False
         ctx.on_kill.append(self._handle_kill)
+        channel.ctx = ctx
         channel.on_close = lambda: ctx.interrupt(whole_connection=True)
 
     async def serve(self, session: ClientSession, caches: NativeCaches) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Departure, NativeRecord, PostgresqlState, SessionOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.postgresql.server.channel import Channel
 from aurora_mysql.postgresql.session.cache import CachedStatement
 from aurora_mysql.postgresql.session.native_statements import NativeCaches, NativeStatements
@@ -170,7 +171,7 @@ class NativeSession:
         if left.failed is not None:
             session.lock_error = left.failed[0]
             if session.lock_error == _DEADLOCK:
-                engine.locks.on_deadlock("")
+                engine.locks.report_deadlock()
             if session.lock_error == _DEADLOCK and ctx.transaction is not None:
                 ctx.transaction.roll_back_without_waiting()
                 ctx.transaction = None
@@ -193,7 +194,10 @@ class NativeSession:
         """Answer a statement whose commit was in flight when the session left the core."""
         assert self._commit is not None
         record, began_s = NativeRecord(*fields), time.perf_counter()
-        error = await asyncio.shield(self._commit)
+        self._ctx.last_statement = expand_record(record)
+        with Waiting(self._ctx, Wait.COMMIT):
+            error = await asyncio.shield(self._commit)
+        self._ctx.last_statement = None
         failure, latency_s = (
             None if error is None else convert_exception(error),
             record.age_s + time.perf_counter() - began_s,

@@ -66,6 +66,7 @@ class Recording:
         ctx.command_started_s, ctx.statement_time = time.time(), dt.datetime.now(dt.UTC)
         ctx.warnings.clear()
         self.running = services.statements.begin(ctx, ctx.command, sql, params or ())
+        self.running.dialect = _PLAIN_FORMAT
 
     def __enter__(self) -> Recording:
         return self

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
 from aurora_mysql.catalog.postgresql import TEMPORARY_SCHEMA
 from aurora_mysql.engine.schema_draft import SchemaDraft
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql.ddl.temporary import drop_at_commit
 from aurora_mysql.postgresql.errors import PgError
@@ -162,7 +163,8 @@ class SessionState(ABC):
             if (entry := self._cache.get(key, schema)) is not None:
                 return entry
             try:
-                entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
+                with Waiting(self.ctx, Wait.PLANNING):
+                    entry = await analysis.analyse(self.mirror, self.database, schema, sql, param_types)
             except StalePlanError:
                 continue
             entry.text, entry.declared_types, entry.settings_key = sql, param_types, key[1]

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from aurora_mysql.binlog.commands import COM_REGISTER_SLAVE
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql import binlog_dump
 from aurora_mysql.session.mysql.change_user import change_user
@@ -170,6 +171,7 @@ class CommandHandler(ResponseWriter):
             if work is not None:
                 self.connection.start_eagerly(self._await_and_send(work))
                 return
+        ctx.wait = Wait.PLANNING  # which includes the wait for the event loop, until the statement runs
         self.connection.start(self._run_text(sql))
 
     def _run_long(self, payload: bytes) -> None:
@@ -187,6 +189,7 @@ class CommandHandler(ResponseWriter):
                 self._check_sandbox(sql)
             await self._run_text(sql)
 
+        ctx.wait = Wait.PLANNING
         self.connection.start(work())
 
     async def _await_and_send(self, work: Coroutine[Any, Any, Result]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.sql.context.session import SessionContext
@@ -63,7 +64,8 @@ class _FileReceiver:
         # Cheaper than asyncio.timeout(), which matters because a file has many packets.
         timer = self._connection.loop.call_later(self._timeout_s, self._connection.close)
         try:
-            return await self._connection.receive()
+            with Waiting(self._ctx, Wait.CLIENT):
+                return await self._connection.receive()
         finally:
             timer.cancel()
 

@@ -19,6 +19,7 @@ from aurora_mysql.core import _native
 from aurora_mysql.core.types import Departure, Effects, LinkOptions, NativeRecord
 from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
 from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
@@ -30,7 +31,7 @@ from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.prepared_statement import Prepared
 from aurora_mysql.sql.context.statistics.native_statistics import ClientTag, expand_record
-from aurora_mysql.sql.context.statistics.statement_recorder import identify_client
+from aurora_mysql.sql.context.statistics.statement_recorder import identify_client, keep_last_statement
 from aurora_mysql.sql.executor.autocommit import rolls_back_on_timeout
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_NATIVE_BYTES, Cut
@@ -355,6 +356,7 @@ class NativeSession:
                 ctx.transaction = transaction
             else:
                 engine.native_commits.follow(transaction, self._defer(*left.commit))
+                ctx.wait = Wait.COMMIT
         if left.failed is not None:
             self._fail_wait(*left.failed)
         if was_lent:
@@ -373,7 +375,7 @@ class NativeSession:
         ctx = self._handler.ctx
         ctx.warnings.clear()
         if errno == 1213:
-            self._services.engine.locks.on_deadlock(expand_record(NativeRecord(*record)).sql)
+            self._services.engine.locks.report_deadlock(expand_record(NativeRecord(*record)).sql)
         if ctx.transaction is not None and (
             errno == 1213 or (errno == 1205 and rolls_back_on_timeout(self._services, ctx))
         ):
@@ -401,17 +403,20 @@ class NativeSession:
     def _defer(self, response: bytes, fields: tuple[Any, ...]) -> Done:
         """Show the statement that the core has started as running, and return the callback that answers it."""
         ctx, record = self._handler.ctx, NativeRecord(*fields)
-        ctx.command, ctx.state, ctx.info = "Query", "executing", expand_record(record).sql
+        ctx.last_statement = expand_record(record)
+        ctx.command, ctx.state, ctx.info = "Query", "executing", ctx.last_statement.sql
         return partial(self._answer, response, record, time.perf_counter() - record.age_s)
 
     def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
         ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
-        ctx.seen_lsn = self._services.engine.visible_lsn
+        ctx.seen_lsn, ctx.wait = self._services.engine.visible_lsn, Wait.CPU
         ctx.row_count = record.rows_affected if error is None else -1
         if isinstance(error, MySQLError):
             ctx.warn("Error", error.errno, error.message)
         errno = 0 if error is None else error.errno if isinstance(error, MySQLError) else 1815
-        self._services.native_statistics.add_record(record._replace(age_s=latency_s, latency_s=latency_s), errno)
+        record = record._replace(age_s=latency_s, latency_s=latency_s)
+        keep_last_statement(ctx, expand_record(record, errno))
+        self._services.native_statistics.add_record(record, errno)
         self._channel.send_deferred(error or response)
 
 

@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.local_infile import receive_infile
@@ -268,7 +269,8 @@ class ResponseWriter:
         for data in out:  # joining would copy megabytes
             connection.write(data)
         out.clear()
-        await connection.drain()
+        with Waiting(self.ctx, Wait.CLIENT):
+            await connection.drain()
 
     async def send_batches(
         self, result: ResultSet | EncodedResult, rows: Batch, out: list[Buffer], *, binary: bool
@@ -295,7 +297,8 @@ class ResponseWriter:
                 self.connection.write(b"".join(out))
                 out.clear()
                 size = 0
-                await self.connection.drain()
+                with Waiting(self.ctx, Wait.CLIENT):
+                    await self.connection.drain()
 
     async def send_binary(self, result: Result) -> None:
         """Send the result of a prepared statement in the binary protocol."""

@@ -21,6 +21,7 @@ from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.column_conversion import parse_time_zone
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.queries import EncodedStream, query_encoded
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.frames import encode_frame, read_frame
 from aurora_mysql.sql.context.read_offload import ReadRequest
@@ -199,7 +200,8 @@ class _RemoteQuery:
             async with asyncio.timeout(_CONNECT_TIMEOUT_S):
                 reader, self._writer = await asyncio.open_connection("127.0.0.1", port, limit=1 << 20)
             self._writer.write(encode_frame(REQUEST, {**request.to_dict(), "token": token}))
-            first = await self._read_reply(reader)
+            with Waiting(self._ctx, Wait.READER):
+                first = await self._read_reply(reader)
         except _CONNECTION_ERRORS as error:
             self._raise_if_killed()
             log.info("the reader at port %d did not answer: %s", port, error or type(error).__name__)
@@ -226,7 +228,8 @@ class _RemoteQuery:
     async def _read_batch(self, reader: asyncio.StreamReader) -> EncodedRows | None:
         """Return the next batch, or None at the end. Raises 1158 if the reader is lost: rows may have been sent."""
         try:
-            reply = await self._read_reply(reader)
+            with Waiting(self._ctx, Wait.READER):
+                reply = await self._read_reply(reader)
         except _CONNECTION_ERRORS:
             self._raise_if_killed()
             raise mysql_error(1158) from None

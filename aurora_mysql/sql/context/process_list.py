@@ -48,6 +48,10 @@ class ProcessList:
     def get(self, connection_id: int) -> SessionContext | None:
         return self._sessions.get(connection_id)
 
+    def copy_sessions(self) -> list[SessionContext]:
+        """Return the sessions without refreshing them. Any thread may call this."""
+        return list(self._sessions.values())
+
     def __iter__(self) -> Iterator[SessionContext]:
         self.refresh()
         return iter(sorted(self._sessions.values(), key=lambda s: s.connection_id))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime as dt
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -11,6 +12,7 @@ from aurora_mysql.binlog.gtid import GtidSet
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.passwords import PASSWORD_PLUGINS
 from aurora_mysql.engine.transaction.cardinality import Cardinalities
+from aurora_mysql.load_history.summary import Histories
 from aurora_mysql.sql.context.cluster_view import ClusterView
 from aurora_mysql.sql.context.login_controls import LoginControls
 from aurora_mysql.sql.context.process_list import ProcessList
@@ -33,7 +35,7 @@ if TYPE_CHECKING:
     from aurora_mysql.sql.context.system_variables import SystemVariables
     from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
     from aurora_mysql.sql.parse.tokens.statement import Statement
-    from aurora_mysql.sql.result import Result
+    from aurora_mysql.sql.result import Result, Value
 
 
 class RunInner(Protocol):
@@ -119,6 +121,8 @@ class SystemTable:
     filtered_rows: Callable[[SessionContext, InstanceServices, ObjectFilter], list[tuple[Any, ...]]] | None = None
     #: By lower-case name, the columns with cached values, and what must run before a query that may read them.
     refreshes: Mapping[str, Refresh] = field(default_factory=dict)
+    #: Replaces `rows` for a table whose rows come from a disk.
+    load: Callable[[SessionContext, InstanceServices], Awaitable[Sequence[Sequence[Value]]]] | None = None
 
     def scan(
         self, ctx: SessionContext, services: InstanceServices, object_filter: ObjectFilter
@@ -192,6 +196,9 @@ class InstanceServices:
     certificate: Certificate | None = None
     connection_events: ConnectionEvents = field(default_factory=ConnectionEvents)
     query_logs: LogControl | None = None
+    #: The histories of load of this machine's instances, and a lock for the queries that read them.
+    load_histories: Histories | None = None
+    load_read_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     binlog: BinaryLog | None = None
     replica: ReplicaControl | None = None
     buckets: BucketAccess = field(default_factory=BucketAccess)

@@ -16,12 +16,13 @@ from aurora_mysql.engine.locks.manager import next_session_id
 from aurora_mysql.engine.private_catalog import PrivateCatalog
 from aurora_mysql.engine.rows.temporary_tables import TemporaryTables
 from aurora_mysql.engine.schema_draft import SchemaDraft
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.redo.record import Row, TableChange
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.postponed_key import PostponedKey
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.context.statement_record import RunningStatement
+from aurora_mysql.sql.context.statement_record import RunningStatement, StatementRecord
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
 from aurora_mysql.sql.parse.tokens.password_masking import mask_statement
 from aurora_mysql.sql.result import Value
@@ -58,7 +59,7 @@ class StageProgress:
 
 @dataclass(slots=True, weakref_slot=True)
 class SessionContext:
-    """One session. Owned by the event loop; never touched from another thread.
+    """One session. Only the event loop changes it.
 
     Attributes:
         connection_id: the id that CONNECTION_ID() and the process list show.
@@ -94,6 +95,8 @@ class SessionContext:
         lock_owner: the owner of the table locks and named locks; created on first use.
         statement_time: the start of the running statement, which is NOW() for all rows. None between statements.
         running: collects the record of the statement that is running in Python, or None.
+        wait: what that statement is waiting for, apart from locks. The load sampler's thread reads it.
+        last_statement: the beginning of the last statement in Python, while the session may hold locks or commits.
         lock_wait_s, used_duckdb: how long that statement has waited for locks, and whether it has called DuckDB.
         duckdb_reason: the first reason that the statement has found for not using the row store, or None.
         python_reason: why the running command is not in the native core. Only a MySQL connection changes it.
@@ -168,6 +171,8 @@ class SessionContext:
     temporary: TemporaryTables = field(default_factory=TemporaryTables)
     statement_time: dt.datetime | None = None
     running: RunningStatement | None = None
+    wait: Wait = field(default=Wait.CPU, kw_only=True)
+    last_statement: StatementRecord | None = field(default=None, kw_only=True)
     lock_wait_s: float = 0.0
     used_duckdb: bool = False
     duckdb_reason: DuckDbReason | None = None

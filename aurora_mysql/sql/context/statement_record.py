@@ -29,6 +29,8 @@ _WRITE_PRIVILEGES = frozenset(("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", 
 #: The approximate size of a record without its text and parameters.
 _RECORD_BYTES = 400
 _VALUE_BYTES = 50
+#: A longer statement is shortened to its beginning, without the values of its parameters.
+_MAX_EXPANDED_CHARS = 8192
 
 #: Matches a placeholder, or text in which ``?`` is not one. The key says whether a backslash is an escape.
 _PLACEHOLDER_OR_SKIPPED = {
@@ -131,6 +133,16 @@ class StatementRecord(NamedTuple):
             return shape.dialect.compute_digest(self.sql)
         return compute_digest(self.sql, backslash_escapes=shape.backslash_escapes, ansi_quotes=shape.ansi_quotes)
 
+    def shorten(self, max_chars: int) -> StatementRecord:
+        """Return a record whose `text` begins like this one's, and is cheap to build and to keep."""
+        if len(self.sql) > _MAX_EXPANDED_CHARS:
+            return self._replace(sql=self.sql[:_MAX_EXPANDED_CHARS], params=())
+        if not self.params:
+            return self
+        return self._replace(
+            params=[it[:max_chars] if isinstance(it, str | bytes | bytearray) else it for it in self.params]
+        )
+
     @property
     def size_bytes(self) -> int:
         """An estimate of the memory that the record keeps alive."""
@@ -184,7 +196,7 @@ def _split_at_placeholders(sql: str, *, backslash_escapes: bool) -> list[str]:
 class RunningStatement:
     """Collects the fields of a record while a statement runs in Python. `began_s` is a `perf_counter` value,
     and `shape` is set if the statement is cached. `has_committed` is set for a query whose stored functions have
-    written, from its commit until it has sent its rows."""
+    written, from its commit until it has sent its rows. `dialect` is set if the text is not in MySQL's SQL."""
 
     command: str
     sql: str
@@ -201,6 +213,7 @@ class RunningStatement:
     errno: int = 0
     warnings: int = 0
     has_committed: bool = False
+    dialect: Dialect | None = None
     scans_table: bool = False
 
 

@@ -15,6 +15,7 @@ import duckdb
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
 from aurora_mysql.sql.access.privileges import INTERNAL_USER
 from aurora_mysql.sql.context.interruption import is_transaction_outcome
@@ -188,7 +189,7 @@ class Executor(SessionOperations):
         self.services.status["Com_call_procedure"] += 1
         if ctx.running is not None:
             ctx.running.type = "CALL"
-        ctx.kill_query, ctx.wire_format = ctx.killed, ""
+        ctx.kill_query, ctx.wire_format, ctx.wait = ctx.killed, "", Wait.CPU
         ctx.warnings.clear()
         ctx.row_count = 0
         try:
@@ -289,7 +290,7 @@ class Executor(SessionOperations):
         began_s = perf_counter()
         if ctx.running is not None:
             ctx.running.type = keyword
-        ctx.kill_query = ctx.killed
+        ctx.kill_query, ctx.wait = ctx.killed, Wait.CPU
         ctx.statement_time = dt.datetime.now(dt.UTC)
         if ctx.warnings and keyword not in _KEEP_WARNINGS:
             ctx.clear_warnings()
@@ -382,7 +383,7 @@ class Executor(SessionOperations):
 
     async def prepare(self, ctx: SessionContext, source: StatementSource) -> Prepared:
         """Validate a statement in the database and sql_mode of `source`, and determine its result columns."""
-        with use_database_of(source, self.engine, ctx):
+        with use_database_of(source, self.engine, ctx), Waiting(ctx, Wait.PLANNING):
             return await prepared_plans.prepare(self.planning, ctx, source)
 
     def call_prepared(

@@ -9,6 +9,7 @@ from itertools import takewhile
 from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.sql.bind.operations.variables import find_variable_type
@@ -121,14 +122,15 @@ class Planning:
 
         As in MySQL, a string for a placeholder in a numeric context counts as a number.
         """
-        if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
-            return planned
-        cached, params = await self._plan_any_form(ctx, statement)
-        if cached.numeric_placeholders:
-            statement.numeric_placeholders |= cached.numeric_placeholders
-            if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
-                return await self._plan_any_form(ctx, converted)
-        return cached, params
+        with Waiting(ctx, Wait.PLANNING):
+            if statement.units is not None and (planned := await self._plan_or_unfold(ctx, statement, statement.units)):
+                return planned
+            cached, params = await self._plan_any_form(ctx, statement)
+            if cached.numeric_placeholders:
+                statement.numeric_placeholders |= cached.numeric_placeholders
+                if (converted := try_bind_as_numbers(statement, cached.numeric_placeholders)) is not None:
+                    return await self._plan_any_form(ctx, converted)
+            return cached, params
 
     async def _plan_or_unfold(
         self, ctx: SessionContext, sample: Statement, units: Units

@@ -9,6 +9,7 @@ from typing import Any
 
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.engine.transaction.transaction import Transaction
+from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
@@ -46,7 +47,8 @@ async def sleep(ctx: SessionContext, seconds: float, *, alone: bool) -> bool:
     ctx.on_kill.append(wake)
     await ensure_task()
     try:
-        await asyncio.wait_for(killed.wait(), seconds)
+        with Waiting(ctx, Wait.SLEEP):
+            await asyncio.wait_for(killed.wait(), seconds)
     except TimeoutError:
         return True
     except asyncio.CancelledError:  # which is how max_execution_time ends a statement

@@ -41,7 +41,8 @@ async def load_system_tables(
             continue
         note_duckdb_reason(ctx, DuckDbReason.SYSTEM_TABLE)
         await refresh_system_table(use, ctx, services, params)
-        rows = read_system_table(use, ctx, services, params)
+        load = use.relation.load
+        rows = read_system_table(use, ctx, services, params) if load is None else await load(ctx, services)
         arrays = []
         for index, (_, kind) in enumerate(use.relation.columns):
             if time_slice.is_over():

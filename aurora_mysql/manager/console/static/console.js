@@ -2,6 +2,7 @@
 
 import { refresh } from "./live.js";
 import "./charts.js";
+import "./load.js";
 import "./timeline.js";
 
 const NOTICE_MS = 8000;

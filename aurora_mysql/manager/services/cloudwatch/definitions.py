@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from aurora_mysql.cluster.process.measurement import Measurement, compute_cpu_percent
+from aurora_mysql.engine.waits import CPU_WAITS, Wait
 
 NAMESPACE = "AWS/RDS"
 SAMPLE_INTERVAL_S = 5
@@ -34,6 +35,9 @@ _RATES = {
         for name, kinds in _STATEMENT_KINDS.items()
     },
     "CommitThroughput": (_RATE, ["commit_duration_seconds_count"]),
+    "DBLoad": ("None", [f"load_seconds_total:{wait}" for wait in Wait]),
+    "DBLoadCPU": ("None", [f"load_seconds_total:{wait}" for wait in CPU_WAITS]),
+    "DBLoadNonCPU": ("None", [f"load_seconds_total:{wait}" for wait in Wait if wait not in CPU_WAITS]),
     "Deadlocks": (_RATE, ["deadlocks_total"]),
     "LoginFailures": (_RATE, ["login_failures_total"]),
     "NetworkReceiveThroughput": ("Bytes/Second", ["received_bytes_total"]),

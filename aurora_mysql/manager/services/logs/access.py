@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
@@ -28,21 +30,19 @@ _KEY_REUSE_S = 10.0
 
 async def read_logs(manager: Manager, cluster: ClusterRef, read: str, **arguments: Any) -> list[Any]:
     """Return the results of one of READS on the machines that answer, without any None. Raises ApiError."""
-    request = [cluster.identifier, read, arguments]
-    if manager.ask_machines is not None:
-        results = await manager.ask_machines(READ_LOGS, request)
-    else:
-        results = [await read_local_logs(manager, request)]
+    results = await manager.ask_all(READ_LOGS, [cluster.identifier, read, arguments])
     return [result for result in results if result is not None]
 
 
 async def read_local_logs(manager: Manager, request: list[Any]) -> Any:
     identifier, read, arguments = request
-    cluster = manager.clusters.get(identifier)
-    return None if cluster is None else await manager.get_component(_LogReader).run(cluster, read, arguments)
+    if (cluster := manager.clusters.get(identifier)) is None:
+        return None
+    reader = manager.get_component(LogReader)
+    return await reader.run(cluster, partial(READS[read], **arguments), needs_key=read not in READS_WITHOUT_KEY)
 
 
-class _LogReader:
+class LogReader:
     """Reads logs on one thread of its own, so that searches can't hold up the manager's other work."""
 
     def __init__(self, manager: Manager) -> None:
@@ -51,23 +51,23 @@ class _LogReader:
         #: By resource id, a key and the monotonic time until which it is used.
         self._keys: dict[str, tuple[RootKey | None, float]] = {}
 
-    async def run(self, cluster: ClusterRef, read: str, arguments: dict[str, Any]) -> Any:
+    async def run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], Any], *, needs_key: bool) -> Any:
         try:
-            return await asyncio.get_running_loop().run_in_executor(self._thread, self._run, cluster, read, arguments)
+            return await asyncio.get_running_loop().run_in_executor(self._thread, self._run, cluster, read, needs_key)
         except ApiError:
             raise
         except (AuroraError, OSError) as error:
             message = f"The logs of cluster {cluster.identifier} can't be read: {error}"
             raise ApiError("ServiceUnavailableException", message, status=503) from None
 
-    def _run(self, cluster: ClusterRef, read: str, arguments: dict[str, Any]) -> Any:
-        logs = self._open(cluster, needs_key=read not in READS_WITHOUT_KEY)
+    def _run(self, cluster: ClusterRef, read: Callable[[ClusterLogs], Any], needs_key: bool) -> Any:
+        logs = self._open(cluster, needs_key=needs_key)
         for _ in range(_ATTEMPTS - 1):
             try:
-                return READS[read](logs, **arguments)
+                return read(logs)
             except RotatedError:
                 log.debug("a log of cluster %s was rotated, so the read starts again", cluster.identifier)
-        return READS[read](logs, **arguments)
+        return read(logs)
 
     def _open(self, cluster: ClusterRef, *, needs_key: bool) -> ClusterLogs:
         directory, now_s = cluster.directory, time.monotonic()

@@ -22,8 +22,6 @@ MAX_DIGESTS: int = VARIABLES["performance_schema_digests_size"].default
 MAX_SAMPLE_CHARS: int = VARIABLES["performance_schema_max_sql_text_length"].default
 #: A sample of this age is replaced even by a faster statement.
 MAX_SAMPLE_AGE_S: int = VARIABLES["performance_schema_max_digest_sample_age"].default
-#: A longer statement's sample is made from its beginning, without the values of its parameters.
-_MAX_EXPANDED_CHARS = 8192
 
 #: The upper bounds of MySQL's latency buckets: 10 us, and then 50 buckets for each factor of ten.
 _BUCKET_BOUNDS_S = [1e-5 * 10 ** (number / 50) for number in range(449)]
@@ -196,12 +194,4 @@ class DigestSummary:
 
 def _make_sample(record: StatementRecord) -> str:
     """Return the beginning of the record's text, without building all of a huge one."""
-    if len(record.sql) > _MAX_EXPANDED_CHARS:
-        record = record._replace(sql=record.sql[:_MAX_EXPANDED_CHARS], params=())
-    elif record.params:
-        record = record._replace(params=[_shorten(value) for value in record.params])
-    return record.text[:MAX_SAMPLE_CHARS].encode(errors="replace").decode()
-
-
-def _shorten(value: Value) -> Value:
-    return value[:MAX_SAMPLE_CHARS] if isinstance(value, str | bytes | bytearray) else value
+    return record.shorten(MAX_SAMPLE_CHARS).text[:MAX_SAMPLE_CHARS].encode(errors="replace").decode()

@@ -8,6 +8,8 @@ from time import perf_counter, time
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.waits import Wait
+from aurora_mysql.load_history.model import MAX_TEXT_BYTES
 from aurora_mysql.sql.context.fallback_reasons import NATIVE_TYPES, PythonReason, choose_duckdb_reason
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import (
@@ -36,7 +38,7 @@ _MAX_BATCHED_BYTES = 8192
 
 
 class StatementRecorder:
-    """The source of an instance's statement records. No record is built unless a consumer wants it.
+    """The source of an instance's statement records.
 
     Python calls :meth:`begin` and :meth:`end` for a statement, and fills in `SessionContext.running` in between.
     """
@@ -98,55 +100,18 @@ class StatementRecorder:
 
     def end(self, ctx: SessionContext) -> None:
         """Produce the record of the session's running statement, if it has one."""
-        running, ctx.running = ctx.running, None
+        running, ctx.running, ctx.wait = ctx.running, None, Wait.CPU
         if running is None:
             return
-        latency_s = perf_counter() - running.began_s
-        self.scan_count += ctx.used_duckdb and uses_tables(running.privileges)
-        python_reason, duckdb_reason = self._count_reasons(ctx, running)
-        consumers = self._consumers if latency_s <= ctx.long_query_time_s else self._count_slow()
-        if not (consumers or self._batch_consumers):
-            return
         self._query_id += 1
-        record = StatementRecord(
-            ctx.connection_id,
-            ctx.login_user,
-            ctx.login_host,
-            ctx.user,
-            running.database,
-            running.command,
-            running.sql,
-            running.params,
-            running.shape or StatementShape(running.type, running.backslash_escapes, running.ansi_quotes),
-            time() - latency_s,
-            latency_s,
-            ctx.lock_wait_s,
-            running.rows_sent,
-            running.rows_affected,
-            0,
-            running.errno,
-            running.warnings,
-            DUCKDB if ctx.used_duckdb else ROW_STORE if uses_tables(running.privileges) else "",
-            self._query_id,
-            running.privileges,
-            python_reason,
-            duckdb_reason,
-            running.scans_table,
-        )
-        self._publish(record, consumers)
-
-    def _count_reasons(
-        self, ctx: SessionContext, running: RunningStatement
-    ) -> tuple[PythonReason, DuckDbReason | None]:
-        is_other_type = running.type and running.type not in NATIVE_TYPES
-        python_reason = PythonReason.STATEMENT_TYPE if is_other_type else ctx.python_reason
-        self.python_counts[python_reason] += 1
-        if not ctx.used_duckdb:
-            return python_reason, None
-        may_use_row_store = ctx.settings.aurora_memory_plans
-        duckdb_reason = choose_duckdb_reason(ctx.duckdb_reason, running.type, may_use_row_store=may_use_row_store)
-        self.duckdb_counts[duckdb_reason] += 1
-        return python_reason, duckdb_reason
+        record = describe_running(ctx, running, self._query_id)
+        self.scan_count += ctx.used_duckdb and uses_tables(running.privileges)
+        if record.python_reason is not None:
+            self.python_counts[record.python_reason] += 1
+        if record.duckdb_reason is not None:
+            self.duckdb_counts[record.duckdb_reason] += 1
+        keep_last_statement(ctx, record)
+        self._publish(record, self._consumers if record.latency_s <= ctx.long_query_time_s else self._count_slow())
 
     def add(self, record: StatementRecord, long_query_time_s: float) -> None:
         """Number and pass on the record of a native statement."""
@@ -175,6 +140,49 @@ class StatementRecorder:
         """Count a slow statement and return the consumers of its record."""
         self.slow_count += 1
         return self._consumers + self._slow_consumers
+
+
+def describe_running(ctx: SessionContext, running: RunningStatement, query_id: int = 0) -> StatementRecord:
+    """Return the record of a statement as it stands now. This only reads, so the load sampler's thread calls it too."""
+    latency_s, shape = perf_counter() - running.began_s, running.shape
+    if shape is None or (shape.dialect is None and running.dialect is not None):
+        shape = StatementShape(running.type, running.backslash_escapes, running.ansi_quotes, dialect=running.dialect)
+    privileges = tuple(running.privileges)  # another thread may be adding to the set
+    is_other_type, duckdb_reason = running.type and running.type not in NATIVE_TYPES, None
+    if ctx.used_duckdb:
+        may_use_row_store = ctx.settings.aurora_memory_plans
+        duckdb_reason = choose_duckdb_reason(ctx.duckdb_reason, running.type, may_use_row_store=may_use_row_store)
+    return StatementRecord(
+        ctx.connection_id,
+        ctx.login_user,
+        ctx.login_host,
+        ctx.user,
+        running.database,
+        running.command,
+        running.sql,
+        running.params,
+        shape,
+        time() - latency_s,
+        latency_s,
+        ctx.lock_wait_s,
+        running.rows_sent,
+        running.rows_affected,
+        0,
+        running.errno,
+        running.warnings,
+        DUCKDB if ctx.used_duckdb else ROW_STORE if uses_tables(privileges) else "",
+        query_id,
+        running.privileges,
+        PythonReason.STATEMENT_TYPE if is_other_type else ctx.python_reason,
+        duckdb_reason,
+        running.scans_table,
+    )
+
+
+def keep_last_statement(ctx: SessionContext, record: StatementRecord) -> None:
+    """Remember a statement that has ended, if its session may block others while it is idle."""
+    may_hold_locks = ctx.transaction is not None or ctx.lock_owner is not None
+    ctx.last_statement = record.shorten(MAX_TEXT_BYTES) if may_hold_locks else None
 
 
 def identify_client(ctx: SessionContext) -> Client:

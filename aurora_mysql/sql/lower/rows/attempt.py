@@ -111,7 +111,7 @@ class Attempt:
         """Answer the request for a function."""
         if function is PAUSE:
             if arguments and self.run.tx is not None:
-                await fetch_pages(self.run.tx.engine.executor, arguments[0])
+                await fetch_pages(self.run.tx.engine.executor, arguments[0], self.run.tx.ctx)
             await TimeSlice(self.run.ctx).yield_now()
         elif function.stored is not None:
             # DuckDB would save no call with effects, so those don't count.

@@ -202,7 +202,7 @@ class RowWriter:
         await escalate_locks(self.tx, *self.writer.related.values())
 
     async def _on_fetch_pages(self, _: TableWriter, pages: _native.MissedPages) -> None:
-        await fetch_pages(self.tx.engine.executor, pages)
+        await fetch_pages(self.tx.engine.executor, pages, self.tx.ctx)
 
     async def _on_spill(self, _: TableWriter) -> None:
         await spill_rows(self.tx)

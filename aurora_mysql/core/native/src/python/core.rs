@@ -1,4 +1,4 @@
-//! The engine's handle on the core. Only the event loop calls these methods.
+//! The engine's handle on the core. Only the event loop calls these methods, unless they say otherwise.
 
 use std::collections::HashMap;
 use std::os::fd::{AsRawFd, RawFd};
@@ -18,6 +18,7 @@ use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
 use crate::ids::{Lsn, OwnerId, SessionId, TableId};
+use crate::session::sampling::{Holder, Sample};
 use crate::session::{self, Notices};
 use crate::transaction::key_changes::Fate;
 use crate::value::Values;
@@ -169,6 +170,23 @@ impl Core {
 
     fn take_totals<'py>(&self, py: Python<'py>) -> PyResult<Tuples<'py>> {
         self.0.statistics.take_totals().into_iter().map(|totals| convert_totals(py, totals)).collect()
+    }
+
+    /// The sampler's thread calls this and the next method. They release the GIL, which a session's thread may need.
+    fn take_samples<'py>(&self, py: Python<'py>) -> PyResult<Vec<(SessionId, &'static str, Bound<'py, PyTuple>)>> {
+        let convert = |it: Sample| Ok((it.session, it.state.label(), convert_record(py, it.record)?));
+        py.detach(|| self.0.take_samples()).into_iter().map(convert).collect()
+    }
+
+    fn describe_holder<'py>(
+        &self,
+        py: Python<'py>,
+        session: SessionId,
+        owner: OwnerId,
+    ) -> PyResult<(Option<f64>, Option<Bound<'py, PyTuple>>)> {
+        let Holder { transaction_age, statement } = py.detach(|| self.0.describe_holder(session, owner));
+        let statement = statement.map(|record| convert_record(py, record)).transpose()?;
+        Ok((transaction_age.map(|age| age.as_secs_f64()), statement))
     }
 
     fn take_hits(&self) -> HashMap<TableId, u64> {

@@ -39,7 +39,7 @@ pub struct Group {
 impl Group {
     fn add(&mut self, id: SessionId, runner: &mut Runner) {
         // The queue still lists a session that Python has taken back.
-        let Some(Wait::Commit { is_submitted: is_submitted @ false, .. }) = &mut runner.wait else { return };
+        let Some(Wait::Commit { is_submitted: is_submitted @ false, since, .. }) = &mut runner.wait else { return };
         *is_submitted = true;
         let mut transaction = runner.transaction.as_ref().expect("a commit has a transaction").lock().unwrap();
         transaction.complete_statement();
@@ -50,7 +50,7 @@ impl Group {
         }
         self.transactions += u16::from(has_effect);
         self.sessions.push(id);
-        self.queued_s += runner.started.elapsed().as_secs_f64();
+        self.queued_s += since.elapsed().as_secs_f64();
         self.rows += transaction.writes.count_rows();
         self.size_bytes += transaction.writes.measure_bytes();
     }

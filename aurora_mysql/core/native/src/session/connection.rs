@@ -7,6 +7,7 @@ use super::Core;
 use super::link::{Gate, Link};
 use super::protocol::{Frame, append_packet, read_frame};
 use super::runner::{Effects, Runner, Wait, WaitError};
+use super::sampling::get_second;
 use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
@@ -85,6 +86,7 @@ impl Connection {
             return Err(Declined::NotCompiled);
         }
         let mut response = Vec::with_capacity(512);
+        self.runner.ready_second = get_second();
         self.runner
             .run(core, command, &mut response, Waker::EventLoop)
             .inspect_err(|&reason| self.declined = Some(reason))?;
@@ -100,6 +102,7 @@ impl Connection {
     /// Continues a command of `run_inline` that waits for a lock. Returns `None` if Python must take the session back.
     pub fn resume_inline(&mut self, core: &Core) -> Option<Vec<u8>> {
         let mut response = Vec::new();
+        self.runner.ready_second = get_second();
         self.run_next(core, &mut response, Waker::EventLoop).then_some(response)
     }
 
@@ -264,6 +267,9 @@ impl Connection {
         let error = self.wait_error.take().or(self.runner.abandon_lock_wait(core));
         let error = error.or((is_killed && is_interruptible).then_some(WaitError::Killed));
         let failed = error.zip(self.describe_waiting());
+        if let Some((_, record)) = &failed {
+            self.runner.last_statement = Some(record.clone());
+        }
         // Python answers the earlier messages of a PostgreSQL request before it reports the error.
         if failed.is_some() && self.runner.postgresql.is_none() {
             self.remove_command();

@@ -14,6 +14,7 @@ pub mod postgresql;
 pub mod prepared;
 pub mod protocol;
 pub mod runner;
+pub mod sampling;
 pub mod state;
 pub mod statement;
 pub mod statistics;
@@ -35,6 +36,7 @@ use crate::transaction::shared::{Shared, Wake};
 use commits::CommitQueue;
 use connection::Connection;
 use freshness::{Freshness, get_time_ns};
+use sampling::RunningSamples;
 use statistics::Statistics;
 use worker::Pool;
 
@@ -72,6 +74,7 @@ pub struct Core {
     pub workers: Arc<Pool>,
     pub commits: CommitQueue,
     pub statistics: Statistics,
+    running_samples: RunningSamples,
     pub mailbox: Arc<Mailbox>,
     /// After this time on the monotonic clock, Python must first confirm that no other writer has taken over.
     pub deadline_ns: AtomicU64,
@@ -103,6 +106,7 @@ impl Core {
             workers,
             commits: CommitQueue::default(),
             statistics: Statistics::default(),
+            running_samples: RunningSamples::default(),
             mailbox,
             deadline_ns: u64::MAX.into(),
             freshness: Freshness::default(),

@@ -18,6 +18,7 @@ use super::protocol::{
 };
 use super::state::{NextTransaction, SessionState};
 use super::statement::{Action, Statement, StatementCache};
+use super::statistics::Record;
 use super::waits::run_or_wait;
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
 use crate::ids::{Lsn, SessionId};
@@ -75,6 +76,7 @@ pub enum Wait {
     Commit {
         statement: Arc<Statement>,
         written: Written,
+        since: Instant,
         is_submitted: bool,
     },
 }
@@ -109,6 +111,10 @@ pub struct Runner {
     pub effects: Effects,
     /// When the running or the last command arrived.
     pub started: Instant,
+    /// The second in which the command's thread found it ready to run or to continue.
+    pub(super) ready_second: u64,
+    /// Reports of lock waits show this while the session is idle in its transaction.
+    pub(super) last_statement: Option<Record>,
     pub(super) lock_wait_s: f64,
     pub(super) page_waits: usize,
     /// The commands come from a link, whose reports can't have most changes of the session's state.
@@ -136,6 +142,8 @@ impl Runner {
             wait: None,
             effects,
             started: Instant::now(),
+            ready_second: 0,
+            last_statement: None,
             lock_wait_s: 0.0,
             page_waits: 0,
             is_routed: false,
@@ -274,13 +282,16 @@ impl Runner {
         outcome: Outcome,
         out: &mut Vec<u8>,
     ) -> Attempt<()> {
+        let is_autocommit = self.transaction.as_ref().is_none_or(|it| it.lock().unwrap().options.is_autocommit);
+        let ends = is_autocommit || matches!(statement.action, Action::Commit);
+        self.note_statement(core, statement, command, !ends);
         if let Some(handle) = &self.transaction {
             let mut transaction = handle.lock().unwrap();
-            let ends = transaction.options.is_autocommit || matches!(statement.action, Action::Commit);
             if ends && !transaction.writes.is_empty() {
                 let Outcome::Written(written) = outcome else { return Err(Declined::Value) };
                 require(transaction.is_small(&core.shared), Declined::LargeTransaction)?;
-                self.wait = Some(Wait::Commit { statement: statement.clone(), written, is_submitted: false });
+                let (statement, since) = (statement.clone(), Instant::now());
+                self.wait = Some(Wait::Commit { statement, written, since, is_submitted: false });
                 return Ok(());
             }
             transaction.complete_statement();

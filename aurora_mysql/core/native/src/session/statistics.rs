@@ -27,11 +27,13 @@ pub struct Measurement {
 }
 
 /// The text of a query, or the encoded parameters of a prepared statement.
+#[derive(Clone)]
 pub enum Source {
     Text(Vec<u8>),
     Parameters(Vec<u8>),
 }
 
+#[derive(Clone)]
 pub struct Record {
     pub client: Tag,
     pub statement: Tag,

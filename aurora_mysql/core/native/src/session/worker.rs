@@ -13,6 +13,7 @@ use rustix::io::Errno;
 
 use super::Core;
 use super::gathering::Gathering;
+use super::sampling::get_second;
 use crate::ids::SessionId;
 use crate::socket::Event;
 
@@ -75,8 +76,10 @@ impl Worker {
                 checked = Instant::now();
                 ready.extend(lock_waiters.drain().map(|id| (id, false)));
             }
+            let ready_second = get_second();
             for (id, is_readable) in ready.drain(..) {
                 core.with_session(id, |connection| {
+                    connection.runner.ready_second = ready_second;
                     if is_readable {
                         connection.receive(core, &mut buffer);
                     }

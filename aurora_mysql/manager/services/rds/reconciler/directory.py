@@ -27,7 +27,7 @@ from aurora_mysql.storage.volume.volume import create_volume
 log = logging.getLogger(__name__)
 
 #: The manager's clusters take these sections from the manager's own configuration. Open ones take [tls] too.
-_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup", "s3")
+_INHERITED_SECTIONS = ("sessions", "volume", "engine", "failover", "backup", "s3", "load")
 #: The first would give all clusters the same files. The API sets the others for each cluster.
 _NOT_INHERITED = ("secure_file_dir", "backup_retention_s", "backtrack_window_s")
 

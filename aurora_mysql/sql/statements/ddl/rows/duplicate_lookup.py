@@ -42,7 +42,7 @@ async def prove_unique(
             await stored.copy.wait_until_idle(ctx)
         part = keys[start : start + _VALUES_PER_SEARCH]
         search = partial(_are_unique, stored, columns, part, len(part) if are_stored else 0)
-        if not await read_cached(engine.executor, search):
+        if not await read_cached(engine.executor, search, ctx):
             return False
         await TimeSlice(ctx).yield_now()
     return True

@@ -15,6 +15,7 @@ from aurora_mysql.sql.statements.show.information_schema import (
     innodb_metrics,
     instance,
     language,
+    load,
     objects,
     spatial,
     stages,
@@ -30,6 +31,7 @@ _INFORMATION_SCHEMA = {
     **grants.RELATIONS,
     **aurora.RELATIONS,
     **language.RELATIONS,
+    **load.RELATIONS,
     **spatial.RELATIONS,
 }
 #: These columns of information_schema are case-sensitive in MySQL, except in the tables of privileges.

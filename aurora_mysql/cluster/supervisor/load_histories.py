@@ -1,0 +1,48 @@
+"""The supervisor's part in the history of load: it answers for its machine, and deletes removed instances' files."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Collection, Mapping
+
+from aurora_mysql.cluster.fleet.peers import Peer
+from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.load_history.history_file import list_instances, list_parts, locate_file
+from aurora_mysql.load_history.summary import Histories, Selection, SummaryMessage
+
+log = logging.getLogger(__name__)
+
+KEPT_REMOVED_INSTANCES = 30
+_PEER_TIMEOUT_S = 30.0
+
+
+async def summarize_machines(histories: Histories, peers: Mapping[str, Peer], selection: Selection) -> SummaryMessage:
+    """Return the load of this machine's instances, and of those on `peers`."""
+    summary = await asyncio.to_thread(histories.summarize, selection)
+
+    async def add_peer(name: str, peer: Peer) -> None:
+        try:
+            summary.add_message(await peer.call("load", _PEER_TIMEOUT_S, selection=selection, local=True))
+        except ControlError as error:
+            summary.problems[name] = str(error)
+
+    await asyncio.gather(*(add_peer(name, peer) for name, peer in peers.items()))
+    return summary.to_message()
+
+
+def prune_removed_histories(directory: DataDir, members: Collection[str], retention_s: float) -> None:
+    """Delete the histories of removed instances that have expired, and all but the most recent of the others."""
+    try:
+        names = (name for name in list_instances(directory.load_histories) if name not in members)
+        paths = (locate_file(directory.load_histories, name) for name in names)
+        # An instance that was killed has written only to SQLite's log since that was last merged.
+        times = [(max(part.stat().st_mtime for part in list_parts(it) if part.exists()), it) for it in paths]
+        for number, (changed_s, path) in enumerate(sorted(times, reverse=True)):
+            if number >= KEPT_REMOVED_INSTANCES or changed_s < time.time() - retention_s:
+                for part in list_parts(path):
+                    part.unlink(missing_ok=True)
+    except OSError as error:
+        log.warning("failed to delete the load histories of removed instances: %s", error)

@@ -1,0 +1,82 @@
+"""Says in plain words what a wait means, why a statement was slow, and how to get its plan."""
+
+from __future__ import annotations
+
+from aurora_mysql.engine.duckdb_reason import DuckDbReason
+from aurora_mysql.engine.waits import Wait
+from aurora_mysql.load_history.model import IDLE, MAX_EXAMPLE_BYTES, Blocker, Statement
+from aurora_mysql.util.display import format_seconds
+
+WAIT_ADVICE: dict[str, str] = {
+    Wait.CPU: "Statements were computing, or waiting for a thread. Look at the top statements and their plans.",
+    Wait.PLANNING: "Statements of new shapes were being planned. Make the application reuse fewer shapes, which differ"
+    " only in their values.",
+    Wait.DUCKDB: "DuckDB was scanning tables. If a statement needs only a few rows, it lacks an index.",
+    Wait.ROW_LOCK: "Another transaction had locked the rows. Look at the blockers, and make them commit sooner.",
+    Wait.METADATA_LOCK: "A schema change or LOCK TABLES had a table, or was itself waiting for an open transaction."
+    " Follow the blockers to the one that waits for no other.",
+    Wait.NAMED_LOCK: "Another session held the name in GET_LOCK. Look at the blockers.",
+    Wait.COMMIT: "Commits were waiting for four storage copies. If that takes over a few milliseconds, a disk or the"
+    " network is slow: compare CommitLatency, and the copies in `aurora-mysql status`.",
+    Wait.THROTTLING: "Commits were slowed because DuckDB, the row store or a reader had a backlog. Write in smaller"
+    " bursts, or use a faster disk.",
+    Wait.DISK_READ: "Pages of the row store were not in memory. Add memory, or use a faster disk.",
+    Wait.CLIENT: "The client was slow to read a result or to send a file. Look at the application and the network.",
+    Wait.READER: "A reader was running a large query for the writer. Look at that reader's CPU and the query's plan.",
+    Wait.SLEEP: "Statements were calling SLEEP().",
+}
+
+_DUCKDB_REASONS: dict[str, str] = {
+    DuckDbReason.FULL_SCAN: "No index serves its conditions, so it scans a whole table.",
+    DuckDbReason.MANY_ROWS: "It reads, sorts or locks many rows.",
+    DuckDbReason.NOT_IN_ROW_STORE: "The row store had not loaded one of its tables.",
+    DuckDbReason.QUERY_FORM: "It has a form that only DuckDB runs.",
+    DuckDbReason.WRITE_FORM: "It writes a value that only DuckDB computes, or checks many rows.",
+    DuckDbReason.VALUE: "One of its values was too large, or needed an unusual conversion.",
+    DuckDbReason.SYSTEM_TABLE: "It reads a system table.",
+    DuckDbReason.SESSION_STATE: "Its session uses temporary tables, or has turned the row executor off.",
+    DuckDbReason.STATEMENT_TYPE: "It reads the rows of a table with DuckDB.",
+}
+_EXPLAINED_KEYWORDS = ("SELECT", "WITH", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE")
+
+
+def list_causes(statement: Statement) -> list[str]:
+    """Return sentences about where a sampled execution ran, with the keys that docs/query-insight.md explains."""
+    causes = []
+    if statement.duckdb_reason:
+        causes.append(f"{_DUCKDB_REASONS.get(statement.duckdb_reason, '')} (DuckDB reason: {statement.duckdb_reason})")
+    elif statement.python_reason:
+        causes.append(f"It ran in Python, not in the native core. (Python reason: {statement.python_reason})")
+    return causes
+
+
+def describe_state(blocker: Blocker) -> str:
+    """Return what a blocker was doing, as the end of a sentence that begins with "It was"."""
+    duration = format_seconds(blocker.state_s)
+    if blocker.state == IDLE:
+        return f"idle for {duration}{'' if blocker.transaction_age_s is None else ' in an open transaction'}"
+    if blocker.blocked_by:
+        return f"waiting for a {blocker.state} of connection {blocker.blocked_by}"
+    return f"running a statement for {duration} ({blocker.state})"
+
+
+def find_plan_obstacle(statement: Statement) -> str | None:
+    """Return why the statement's example can't be explained, if it can't."""
+    if statement.is_postgresql:
+        return "Run EXPLAIN for this statement on the PostgreSQL endpoint."
+    if statement.keyword not in _EXPLAINED_KEYWORDS:
+        return "This kind of statement has no plan."
+    if not statement.is_complete:
+        return f"Only the first {MAX_EXAMPLE_BYTES:,} bytes of this statement were kept. Run EXPLAIN for all of it."
+    return None
+
+
+def build_plan_request(statement: Statement) -> dict[str, object]:
+    """Return the arguments of the request `run_sql` that explains the example with its own account's privileges."""
+    account = [statement.account_user, statement.account_host]
+    # With a format, the client's text can't supply an option of EXPLAIN.
+    return {
+        "sql": f"EXPLAIN FORMAT=TRADITIONAL {statement.example}",
+        "database": statement.database,
+        "account": account,
+    }

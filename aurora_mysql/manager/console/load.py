@@ -1,0 +1,90 @@
+"""Load what the console's page of the history of load shows."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Mapping
+from urllib.parse import urlencode
+
+from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.engine.waits import Wait
+from aurora_mysql.load_history.advice import build_plan_request, find_plan_obstacle, list_causes
+from aurora_mysql.load_history.model import Statement
+from aurora_mysql.load_history.report import build_report
+from aurora_mysql.load_history.summary import Grid, Selection, Summary, list_missing
+from aurora_mysql.manager.console.access import LIST_SESSIONS, ClusterAccess
+from aurora_mysql.manager.console.formatting import parse_time
+from aurora_mysql.manager.core.context import Params
+from aurora_mysql.manager.core.errors import InvalidParameter
+from aurora_mysql.manager.services.pi.access import summarize_cluster
+
+#: By label, the length of a time range in seconds.
+RANGES = {"15 min": 900, "1 hour": 3600, "6 hours": 6 * 3600, "1 day": 86400, "7 days": 7 * 86400}
+_MAX_POINTS, _MAX_ROWS = 180, 15
+_PLAN_TIMEOUT_S = 5.0
+_PARAMETERS = ("range", "from", "to", "instance", "statement")
+#: A wait's number chooses its colour, which is the same in the chart and in the tables.
+_WAIT_NUMBERS: dict[str, int] = {wait: number for number, wait in enumerate(Wait)}
+
+
+async def load_history(cluster: ClusterAccess, query: Mapping[str, str]) -> Params:
+    cluster.require(LIST_SESSIONS)
+    given = {name: query[name] for name in _PARAMETERS if query.get(name)}
+    chosen, grid = _choose_range(given)
+    selection = Selection(*grid, given.get("instance", ""), given.get("statement", ""))
+    summary = await summarize_cluster(cluster.user.manager, cluster.ref, selection)
+    statement = summary.total.statements.get(selection.statement)
+
+    def link(**changes: str) -> str:
+        return f"?{urlencode({name: value for name, value in (given | changes).items() if value})}"
+
+    return {
+        "selection": selection,
+        "report": build_report(summary.total, _MAX_ROWS),
+        "chart": _describe_chart(summary),
+        "resolution_s": summary.resolution_s,
+        "instances": sorted(summary.instances),
+        "problems": list_missing(summary, cluster.instance_names),
+        "ranges": RANGES,
+        "chosen": chosen,
+        "link": link,
+        "wait_numbers": _WAIT_NUMBERS,
+        "statement": statement,
+        **({} if statement is None else await _explain(cluster, statement)),
+    }
+
+
+def _choose_range(given: Mapping[str, str]) -> tuple[str, Grid]:
+    """Return the label of the range, which is empty if the user has given its times, and its grid."""
+    now_s = time.time()
+    if "from" not in given:
+        label = given["range"] if given.get("range") in RANGES else next(iter(RANGES))
+        return label, Grid.choose(now_s - RANGES[label], now_s, _MAX_POINTS, now_s)
+    start_s = parse_time(given["from"]).timestamp()
+    end_s = parse_time(given["to"]).timestamp() if "to" in given else now_s
+    if start_s >= min(end_s, now_s):
+        raise InvalidParameter("The range must begin in the past, and before its end.")
+    return "", Grid.choose(start_s, end_s, _MAX_POINTS, now_s)
+
+
+def _describe_chart(summary: Summary) -> str:
+    """Return the JSON that `static/load.js` draws."""
+    grid = summary.grid
+    waits = [
+        {"label": wait, "number": number, "values": [round(value, 3) for value in summary.points[wait]]}
+        for wait, number in _WAIT_NUMBERS.items()
+        if wait in summary.points
+    ]
+    return json.dumps({"times": list(grid.times_s), "step": grid.step_s, "waits": waits})
+
+
+async def _explain(cluster: ClusterAccess, statement: Statement) -> Params:
+    variables: Params = {"causes": list_causes(statement), "plan_problem": find_plan_obstacle(statement)}
+    if variables["plan_problem"] is None:
+        request = build_plan_request(statement)
+        try:
+            variables["plan"] = await cluster.ref.call("supervisor", "run_sql", timeout_s=_PLAN_TIMEOUT_S, **request)
+        except ControlError as error:
+            variables["plan_problem"] = f"There is no plan: {error}"
+    return variables

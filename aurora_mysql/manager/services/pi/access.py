@@ -1,0 +1,43 @@
+"""Run a read of a cluster's histories of load on every machine."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from aurora_mysql.load_history.summary import Histories, Selection, Summary
+from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.services.logs.access import LogReader
+from aurora_mysql.manager.services.logs.local_reads import ClusterLogs
+from aurora_mysql.manager.services.pi.local_reads import READS
+
+#: The name of :func:`read_local_histories` in requests between managers.
+READ_HISTORIES = "read_load_histories"
+
+
+class _HistoryReader(LogReader):
+    """A second reader, so that a long search of the logs doesn't delay a chart."""
+
+
+async def read_histories(manager: Manager, cluster: ClusterRef, read: str, **arguments: Any) -> list[Any]:
+    """Return the results of one of READS on the machines that answer, without any None. Raises ApiError."""
+    results = await manager.ask_all(READ_HISTORIES, [cluster.identifier, read, arguments])
+    return [result for result in results if result is not None]
+
+
+async def read_local_histories(manager: Manager, request: list[Any]) -> Any:
+    identifier, read, arguments = request
+    if (cluster := manager.clusters.get(identifier)) is None:
+        return None
+
+    def run(logs: ClusterLogs) -> Any:
+        return READS[read](Histories(logs.directory.load_histories, logs.root), **arguments)
+
+    return await manager.get_component(_HistoryReader).run(cluster, run, needs_key=True)
+
+
+async def summarize_cluster(manager: Manager, cluster: ClusterRef, selection: Selection) -> Summary:
+    summary = Summary(selection.grid)
+    for message in await read_histories(manager, cluster, "summarize", selection=list(selection)):
+        summary.add_message(message)
+    return summary

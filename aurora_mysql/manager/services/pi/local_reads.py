@@ -1,0 +1,120 @@
+"""The reads that a manager performs on its own machine's histories of load. They block, and raise ApiError.
+
+Their names, arguments and results are sent between managers, so they are plain values. Each returns None if the
+instance has no history on this machine.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from aurora_mysql.load_history.history_file import HOUR, MINUTE, SECOND
+from aurora_mysql.load_history.model import Period, rank
+from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid, Histories, Selection, SummaryMessage
+from aurora_mysql.manager.core.context import Params
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.services.pi.dimensions import Grouping, apply_filter
+
+#: How far back each resolution is searched for a statement. A longer period describes fewer of the rare ones.
+_SEARCHED_S = {SECOND: HOUR, MINUTE: 24 * HOUR, HOUR: MAX_RETENTION_S}
+
+
+def summarize(histories: Histories, selection: Sequence[Any]) -> SummaryMessage:
+    return histories.summarize(Selection(*selection)).to_message()
+
+
+def _read(histories: Histories, instance: str, grid: Grid, wanted: Mapping[str, str]) -> Iterator[Period]:
+    problems: dict[str, str] = {}
+    yield from (apply_filter(period, wanted) for period in histories.read([instance], grid, problems))
+    if problems:  # the API has no way to say that an answer is incomplete
+        raise ApiError("InternalServiceError", f"Data of {instance} is missing: {problems[instance]}.", status=500)
+
+
+def _sum(histories: Histories, instance: str, grid: Grid, wanted: Mapping[str, str]) -> Period:
+    total = Period(grid.start_s, grid.end_s)
+    for period in _read(histories, instance, grid, wanted):
+        total.add(period)
+    return total
+
+
+def _find_top(total: Period, grouping: Grouping) -> dict[str, tuple[dict[str, str], float]]:
+    """Return the dimensions and the session seconds of a group's largest members, by their identifying value."""
+    examples = {grouping.identify(activity, total): activity for activity in total.seconds}
+    ranked = rank(total.sum_by(lambda activity: grouping.identify(activity, total)))
+    top = [(key, seconds) for key, seconds in ranked if key is not None][: grouping.limit]
+    return {key: (grouping.describe(examples[key], total), seconds) for key, seconds in top}
+
+
+def read_series(
+    histories: Histories, instance: str, steps: Sequence[int], wanted: Mapping[str, str], group: Sequence[Any] | None
+) -> list[tuple[dict[str, str] | None, list[float]]] | None:
+    """Return the points of all load, and then the dimensions and the points of each of the group's largest members."""
+    if instance not in histories.list_instances():
+        return None
+    grid, grouping = Grid(*steps), None if group is None else Grouping(*group)
+    top = {} if grouping is None else _find_top(_sum(histories, instance, grid, wanted), grouping)
+    total, *series = ([0.0] * len(grid.times_s) for _ in range(1 + len(top)))
+    by_key = dict(zip(top, series, strict=True))
+    for period in _read(histories, instance, grid, wanted):
+        grid.spread(period, sum(period.seconds.values()), total)
+        for activity, seconds in period.seconds.items() if grouping is not None else ():
+            if grouping is not None and (key := grouping.identify(activity, period)) in by_key:
+                grid.spread(period, seconds, by_key[key])
+    return [(None, total), *((top[key][0], points) for key, points in by_key.items())]
+
+
+def read_keys(
+    histories: Histories,
+    instance: str,
+    steps: Sequence[int],
+    wanted: Mapping[str, str],
+    group: Sequence[Any],
+    partition: Sequence[Any] | None,
+) -> Params | None:
+    """Return `Keys` and `PartitionKeys` of DescribeDimensionKeys."""
+    if instance not in histories.list_instances():
+        return None
+    grid, grouping = Grid(*steps), Grouping(*group)
+    total = _sum(histories, instance, grid, wanted)
+    top = _find_top(total, grouping)
+    keys: list[Params] = [{"Dimensions": names, "Total": seconds / grid.length_s} for names, seconds in top.values()]
+    if partition is None:
+        return {"Keys": keys}
+    partitioning = Grouping(*partition)
+    parts = _find_top(total, partitioning)
+    seconds: defaultdict[tuple[str | None, str | None], float] = total.sum_by(
+        lambda activity: (grouping.identify(activity, total), partitioning.identify(activity, total))
+    )
+    for key, described in zip(top, keys, strict=True):
+        described["Partitions"] = [seconds[key, part] / grid.length_s for part in parts]
+    return {"Keys": keys, "PartitionKeys": [{"Dimensions": names} for names, _ in parts.values()]}
+
+
+def find_example(histories: Histories, instance: str, digest: str) -> str | None:
+    """Return the latest example of a digest, or '' if the history has none."""
+    if instance not in histories.list_instances():
+        return None
+    now_s = int(time.time())
+    try:
+        with histories.open(instance) as file:
+            for length_s, searched_s in _SEARCHED_S.items():
+                for period in file.read_stored(length_s, now_s - searched_s, now_s + length_s, is_newest_first=True):
+                    if digest in period.statements:
+                        return period.statements[digest].example
+    except sqlite3.Error as error:
+        raise ApiError(
+            "InternalServiceError", f"The history of {instance} can't be read: {error}.", status=500
+        ) from None
+    return ""
+
+
+READS: dict[str, Callable[..., Any]] = {
+    "summarize": summarize,
+    "read_series": read_series,
+    "read_keys": read_keys,
+    "find_example": find_example,
+}

@@ -1,0 +1,200 @@
+"""Samples the running and waiting sessions of an instance once a second.
+
+The sampler has its own thread, because a timer on the event loop would never find a statement that computes there. The
+thread only reads the sessions' attributes, and accepts that a session may move on between two reads.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+
+from setproctitle import setthreadtitle
+
+from aurora_mysql.core.types import NativeRecord, NativeState
+from aurora_mysql.engine.locks.report import list_waits
+from aurora_mysql.engine.waits import Wait
+from aurora_mysql.load_history.model import (
+    MAX_DEADLOCKS,
+    MAX_EXAMPLE_BYTES,
+    MAX_NAME_BYTES,
+    MAX_STATEMENTS,
+    MAX_TEXT_BYTES,
+    OTHER,
+    Activity,
+    Deadlock,
+    Period,
+    Statement,
+    clip_text,
+)
+from aurora_mysql.monitoring.lock_samples import Blockers, SampledSession, classify_lock, try_describe_deadlock
+from aurora_mysql.sql.context.services import InstanceServices
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.context.statement_record import StatementRecord
+from aurora_mysql.sql.context.statistics.digest_summary import DigestStatistics
+from aurora_mysql.sql.context.statistics.native_statistics import expand_record
+from aurora_mysql.sql.context.statistics.statement_recorder import describe_running
+from aurora_mysql.sql.parse.tokens.digest import MAX_SCANNED_CHARS, Digest
+from aurora_mysql.util.threads import start_thread
+
+log = logging.getLogger(__name__)
+
+#: Native statements report themselves at their end if they ran when a second began. They get this long to do so.
+_OFFSET_S = 0.02
+#: Computing digests stops after this time in a sample, so that a flood of statements costs little more than a few.
+_DIGEST_BUDGET_S = 0.005
+_NATIVE_WAITS: dict[NativeState, Wait] = {
+    "running": Wait.CPU,
+    "lock_wait": Wait.ROW_LOCK,
+    "page_wait": Wait.DISK_READ,
+    "commit_queued": Wait.COMMIT,
+    "committing": Wait.COMMIT,
+}
+#: A session can have these waits although Python runs no statement for it.
+_WAITS_WITHOUT_STATEMENT = (Wait.PLANNING, Wait.COMMIT)
+
+
+class LoadSampler:
+    """Passes the load of each second that has any to `deliver`, on the sampler's thread.
+
+    Attributes:
+        seconds: the session seconds of each wait since the instance started.
+    """
+
+    def __init__(self, services: InstanceServices, instance: str, deliver: Callable[[Period], None]) -> None:
+        self._services, self._instance, self._deliver = services, instance, deliver
+        self.seconds = dict.fromkeys(Wait, 0)
+        self._stopping = threading.Event()
+        #: The digests that the last sample has computed, by the beginning of the text.
+        self._digests: dict[str, Digest] = {}
+        self._deadlocks = deque[Deadlock]()
+        #: The event loop counts the deadlocks, and the sampler's thread those that it has reported.
+        self._deadlock_count = self._reported_deadlocks = 0
+        self._last_deadlock_s = 0.0
+        services.engine.locks.deadlock_listeners.append(self._add_deadlock)
+
+    def start(self) -> None:
+        """Raises NoThreadError."""
+        start_thread(self._run, "load-sampler")
+
+    def stop(self) -> None:
+        self._stopping.set()
+
+    def _run(self) -> None:
+        setthreadtitle(threading.current_thread().name)
+        # Samples follow the monotonic clock. A fixed offset gives each its own second of the real one, despite delays.
+        clock_offset_s = 0
+        while not self._stopping.wait(1 - (time.monotonic() - _OFFSET_S) % 1):
+            now_s, second = time.time(), int(time.monotonic())
+            if abs(second + clock_offset_s - now_s) > 2:
+                clock_offset_s = int(now_s) - second
+            try:
+                period = self.sample(second + clock_offset_s)
+            except Exception:
+                log.exception("the sessions could not be sampled")
+                continue
+            if not period.is_empty:
+                self._deliver(period)
+
+    def sample(self, time_s: int) -> Period:
+        """Return the load of the second that begins at `time_s`."""
+        sessions = {session.id: session for session in (*self._sample_native(), *self._sample_python())}
+        period = Period(time_s, time_s + 1)
+        waits = list_waits(self._services.engine.locks) if sessions else []
+        for request, _ in waits:
+            if (session := sessions.get(request.session_id)) is not None:
+                sessions[session.id] = session._replace(wait=classify_lock(request))
+        blockers = Blockers(self._services, self._instance, time_s, sessions, waits)
+        known, self._digests = self._digests, {}
+        until_s = time.thread_time() + _DIGEST_BUDGET_S
+        for session in sorted(sessions.values(), key=lambda it: it.record.started_s if it.record else 0):
+            record, key = session.record, ""
+            if record is not None:
+                digest = self._find_digest(record, known, may_compute=time.thread_time() < until_s)
+                key = OTHER if digest is None else _add_statement(period, digest, record)
+            names = (clip_text(name, MAX_NAME_BYTES) for name in (session.database, session.user, session.host))
+            period.seconds[Activity(self._instance, session.wait.value, key, *names, blockers.find(session.id))] += 1
+            self.seconds[session.wait] += 1
+        period.blockers = blockers.described
+        self._take_deadlocks(period)
+        return period
+
+    def _sample_native(self) -> list[SampledSession]:
+        engine, sessions = self._services.engine, []
+        for session_id, state, fields in engine.native.core.take_samples():
+            record, wait = expand_record(NativeRecord(*fields)), _NATIVE_WAITS[state]
+            if state == "commit_queued" and engine.native_commits.is_throttled:
+                wait = Wait.THROTTLING
+            sessions.append(SampledSession(session_id, wait, record.user, record.host, record.database, record))
+        return sessions
+
+    def _sample_python(self) -> Iterator[SampledSession]:
+        # The states are copied first, because the event loop continues while this thread describes them.
+        active = [
+            (ctx, ctx.wait, ctx.running)
+            for ctx in self._services.processes.copy_sessions()
+            if ctx.running is not None or ctx.wait in _WAITS_WITHOUT_STATEMENT
+        ]
+        for ctx, wait, running in active:
+            record = _find_record(ctx, wait) if running is None else describe_running(ctx, running)
+            yield SampledSession(
+                ctx.session_id, wait, ctx.login_user or ctx.user.user, ctx.login_host, ctx.database, record
+            )
+
+    def _find_digest(self, record: StatementRecord, known: dict[str, Digest], *, may_compute: bool) -> Digest | None:
+        row: DigestStatistics | None = record.shape.summary
+        if row is not None and row.digest is not None:
+            return row.digest
+        text = record.sql[:MAX_SCANNED_CHARS]
+        digest = self._digests.get(text) or known.get(text) or (record.digest if may_compute else None)
+        if digest is not None:
+            self._digests[text] = digest
+        return digest
+
+    def _add_deadlock(self, victim_sql: str) -> None:
+        """Describe the latest deadlock, on the event loop."""
+        self._deadlock_count += 1
+        if len(self._deadlocks) < MAX_DEADLOCKS:
+            deadlock = try_describe_deadlock(self._services, self._instance)
+            # The core remembers only one, so a deadlock may have been replaced by the next.
+            if deadlock is not None and deadlock.time_s != self._last_deadlock_s:
+                self._last_deadlock_s = deadlock.time_s
+                self._deadlocks.append(deadlock)
+
+    def _take_deadlocks(self, period: Period) -> None:
+        period.deadlocks = [self._deadlocks.popleft() for _ in range(len(self._deadlocks))]
+        count = max(self._deadlock_count - self._reported_deadlocks, len(period.deadlocks))
+        period.deadlock_count = count
+        self._reported_deadlocks += count
+
+
+def _find_record(ctx: SessionContext, wait: Wait) -> StatementRecord | None:
+    """Return the statement of a session whose native commit has been handed to the event loop."""
+    return ctx.last_statement if wait is Wait.COMMIT else None
+
+
+def _add_statement(period: Period, digest: Digest, record: StatementRecord) -> str:
+    """Describe a digest with its first execution in the period, and return its key."""
+    if digest.hash in period.statements:
+        return digest.hash
+    if len(period.statements) >= MAX_STATEMENTS:
+        return OTHER
+    short = record.shorten(MAX_EXAMPLE_BYTES)
+    example = short.text
+    period.statements[digest.hash] = Statement(
+        clip_text(digest.text, MAX_TEXT_BYTES),
+        kept := clip_text(example, MAX_EXAMPLE_BYTES),
+        kept == example and len(short.sql) == len(record.sql),
+        record.type or digest.text.partition(" ")[0][:20].upper(),
+        record.shape.dialect is not None,
+        clip_text(record.database, MAX_NAME_BYTES),
+        record.account.user,
+        record.account.host,
+        max(0.0, time.time() - record.started_s),
+        str(record.python_reason or ""),
+        str(record.duckdb_reason or ""),
+    )
+    return digest.hash
