@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
-from aurora_mysql.engine.waits import Wait
+from aurora_mysql.engine.waits import CPU_WAITS, Wait
 from aurora_mysql.load_history.model import IDLE, MAX_EXAMPLE_BYTES, Blocker, Statement
 from aurora_mysql.util.display import format_seconds
+from aurora_mysql.util.redaction import SECRET
 
 WAIT_ADVICE: dict[str, str] = {
     Wait.CPU: "Statements were computing, or waiting for a thread. Look at the top statements and their plans.",
@@ -16,8 +19,8 @@ WAIT_ADVICE: dict[str, str] = {
     Wait.METADATA_LOCK: "A schema change or LOCK TABLES had a table, or was itself waiting for an open transaction."
     " Follow the blockers to the one that waits for no other.",
     Wait.NAMED_LOCK: "Another session held the name in GET_LOCK. Look at the blockers.",
-    Wait.COMMIT: "Commits were waiting for four storage copies. If that takes over a few milliseconds, a disk or the"
-    " network is slow: compare CommitLatency, and the copies in `aurora-mysql status`.",
+    Wait.COMMIT: "Commits were waiting for four storage copies. If short statements had been running for over"
+    " about 20 ms, a disk or the network was slow.",
     Wait.THROTTLING: "Commits were slowed because DuckDB, the row store or a reader had a backlog. Write in smaller"
     " bursts, or use a faster disk.",
     Wait.DISK_READ: "Pages of the row store were not in memory. Add memory, or use a faster disk.",
@@ -37,17 +40,24 @@ _DUCKDB_REASONS: dict[str, str] = {
     DuckDbReason.SESSION_STATE: "Its session uses temporary tables, or has turned the row executor off.",
     DuckDbReason.STATEMENT_TYPE: "It reads the rows of a table with DuckDB.",
 }
+_MIN_OWN_SHARE = 0.2
 _EXPLAINED_KEYWORDS = ("SELECT", "WITH", "TABLE", "INSERT", "REPLACE", "UPDATE", "DELETE")
 
 
-def list_causes(statement: Statement) -> list[str]:
-    """Return sentences about where a sampled execution ran, with the keys that docs/query-insight.md explains."""
-    causes = []
+def try_name_cause(statement: Statement, waits: Mapping[str, float]) -> str | None:
+    """Return why a statement's own work was slow, with the key that docs/query-insight.md explains.
+
+    `waits` has the share of each wait in its load. Where a statement ran says nothing about its waits for others.
+    """
+    if sum(waits.get(wait, 0) for wait in CPU_WAITS) < _MIN_OWN_SHARE:
+        return None
     if statement.duckdb_reason:
-        causes.append(f"{_DUCKDB_REASONS.get(statement.duckdb_reason, '')} (DuckDB reason: {statement.duckdb_reason})")
-    elif statement.python_reason:
-        causes.append(f"It ran in Python, not in the native core. (Python reason: {statement.python_reason})")
-    return causes
+        return f"{_DUCKDB_REASONS.get(statement.duckdb_reason, '')} (DuckDB reason: {statement.duckdb_reason})"
+    if waits.get(Wait.PLANNING, 0) >= waits.get(Wait.CPU, 0):
+        return "No plan was cached for its shape."
+    if statement.python_reason:
+        return f"It ran in Python, not in the native core. (Python reason: {statement.python_reason})"
+    return None
 
 
 def describe_state(blocker: Blocker) -> str:
@@ -66,6 +76,8 @@ def find_plan_obstacle(statement: Statement) -> str | None:
         return "Run EXPLAIN for this statement on the PostgreSQL endpoint."
     if statement.keyword not in _EXPLAINED_KEYWORDS:
         return "This kind of statement has no plan."
+    if SECRET in statement.example:
+        return "A password in this statement was masked. Run EXPLAIN with its value."
     if not statement.is_complete:
         return f"Only the first {MAX_EXAMPLE_BYTES:,} bytes of this statement were kept. Run EXPLAIN for all of it."
     return None

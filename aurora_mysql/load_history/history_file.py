@@ -13,7 +13,7 @@ from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.load_history.model import Period
 
-SUFFIX = ".db"
+SUFFIX, DAMAGED_SUFFIX = ".db", ".damaged"
 #: The lengths of the periods. Each is a multiple of the one before.
 RESOLUTIONS_S = SECOND, MINUTE, HOUR = 1, 60, 3600
 #: Single seconds are kept for at most this long.
@@ -134,8 +134,8 @@ class HistoryFile:
                         _FIND_EXCESS, (length_s, _SHARES[length_s] * max_bytes)
                     ).fetchone()
                     before_s = before_s if last_s is None else max(before_s, last_s + 1)
-                # Readers continue with the longer periods, so the boundary must be one of theirs.
-                bound = length_s, round_up(before_s, longer_s)
+                # Readers continue with the longer periods, so the boundary is the start of one that has ended.
+                bound = length_s, min(round_up(before_s, longer_s), round_down(now_s, longer_s))
                 if self._database.execute("DELETE FROM periods WHERE length_s = ? AND start_s < ?", bound).rowcount:
                     self._database.execute(_NOTE_DELETION, bound)
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple, TypeVar
 
 import msgpack
@@ -117,7 +117,12 @@ def rank(seconds: Mapping[_Key, float]) -> list[tuple[_Key, float]]:
 
 @dataclass(slots=True)
 class Period:
-    """The load from `start_s` to before `end_s`, in Unix time. `deadlocks` has the latest of `deadlock_count`."""
+    """The load from `start_s` to before `end_s`, in Unix time.
+
+    Attributes:
+        deadlocks: the latest of `deadlock_count`.
+        ages_s: by wait, the sum over its samples of how long their statements had been running.
+    """
 
     start_s: int
     end_s: int
@@ -126,6 +131,7 @@ class Period:
     blockers: dict[str, Blocker] = field(default_factory=dict)
     deadlocks: list[Deadlock] = field(default_factory=list)
     deadlock_count: int = 0
+    ages_s: defaultdict[str, float] = field(default_factory=lambda: defaultdict(float))
 
     @property
     def is_empty(self) -> bool:
@@ -145,6 +151,8 @@ class Period:
         """Add the load of another period or instance. The size stays within a multiple of a stored period's."""
         for activity, seconds in other.seconds.items():
             self.seconds[activity] += seconds
+        for wait, age_s in other.ages_s.items():
+            self.ages_s[wait] += age_s
         for key, statement in other.statements.items():
             self.add_statement(key, statement)
         for key, blocker in other.blockers.items():
@@ -178,10 +186,10 @@ class Period:
             )
 
         seconds = _limit_activities(self.sum_by(drop_details), scale * MAX_ACTIVITIES)
-        return Period(self.start_s, self.end_s, seconds, statements, blockers, self.deadlocks, self.deadlock_count)
+        return replace(self, seconds=seconds, statements=statements, blockers=blockers)
 
     def select(self, accepts: Callable[[Activity], bool]) -> Period:
-        """Return some of the activities, with their statements and blockers, and without deadlocks."""
+        """Return some of the activities, with their statements and blockers, and without deadlocks and ages."""
         part = Period(self.start_s, self.end_s)
         part.seconds.update(item for item in self.seconds.items() if accepts(item[0]))
         for activity in part.seconds:
@@ -200,19 +208,20 @@ class Period:
         seconds = defaultdict(float, {activity: share * whole for activity, whole in self.seconds.items()})
         deadlocks = [deadlock for deadlock in self.deadlocks if start_s <= deadlock.time_s < end_s]
         count = max(len(deadlocks), int(share * self.deadlock_count))
-        return Period(start_s, end_s, seconds, self.statements, self.blockers, deadlocks, count)
+        ages_s = defaultdict(float, {wait: share * whole for wait, whole in self.ages_s.items()})
+        return Period(start_s, end_s, seconds, self.statements, self.blockers, deadlocks, count, ages_s)
 
     def encode(self) -> bytes:
         """Return the limited period in its stored format."""
         kept = self.limit()
         fields = kept.start_s, kept.end_s, list(kept.seconds.items()), kept.statements, kept.blockers, kept.deadlocks
-        return bytes(zstandard.compress(msgpack.packb((_FORMAT, *fields, kept.deadlock_count))))
+        return bytes(zstandard.compress(msgpack.packb((_FORMAT, *fields, kept.deadlock_count, kept.ages_s))))
 
     @classmethod
     def try_decode(cls, data: bytes) -> Period | None:
         """Return None for data that is damaged or has a later format."""
         try:
-            version, start_s, end_s, seconds, statements, blockers, deadlocks, count = msgpack.unpackb(
+            version, start_s, end_s, seconds, statements, blockers, deadlocks, count, ages_s = msgpack.unpackb(
                 zstandard.decompress(data)
             )
             period = cls(
@@ -223,6 +232,7 @@ class Period:
                 {key: Blocker(*fields) for key, fields in blockers.items()},
                 [Deadlock(at_s, name, tuple(map(Participant._make, cycle))) for at_s, name, cycle in deadlocks],
                 count,
+                defaultdict(float, ages_s),
             )
         except (zstandard.ZstdError, ValueError, TypeError, AttributeError):
             return None

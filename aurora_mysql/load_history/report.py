@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from aurora_mysql.load_history.advice import WAIT_ADVICE, describe_state, list_causes
-from aurora_mysql.load_history.model import Activity, Blocker, Deadlock, Period, Statement, rank
+from aurora_mysql.load_history.advice import WAIT_ADVICE, describe_state, try_name_cause
+from aurora_mysql.load_history.model import OTHER, Activity, Blocker, Deadlock, Period, Statement, rank
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,17 +27,20 @@ class Contributor:
 
 @dataclass(frozen=True, slots=True)
 class TopWait:
+    """`age_s` is how long the statements with this wait had been running, on average, when they were sampled."""
+
     load: Contributor
+    age_s: float | None
     advice: str
 
 
 @dataclass(frozen=True, slots=True)
 class TopStatement:
-    """`details` is None for the statements whose details were not kept."""
+    """The last row may stand for all other statements. It has the name OTHER and no `details`."""
 
     load: Contributor
     details: Statement | None
-    causes: list[str]
+    cause: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,8 @@ class Report:
     load: float
     waits: list[TopWait]
     statements: list[TopStatement]
+    #: At least this many different statements were sampled.
+    statement_count: int
     blockers: list[TopBlocker]
     accounts: list[Contributor]
     hosts: list[Contributor]
@@ -77,12 +82,24 @@ def build_report(total: Period, max_rows: int) -> Report:
             for name, sum_s in rank(total.sum_by(get_name))
         ]
 
-    statements = [(it, total.statements.get(it.name)) for it in list_top(lambda activity: activity.statement)]
+    ranked = [it.name for it in list_top(lambda activity: activity.statement) if it.name in total.statements]
+    listed = {name: total.statements[name] for name in ranked[:max_rows]}
+    statements = [
+        TopStatement(it, known := listed.get(it.name), known and try_name_cause(known, it.waits))
+        for it in list_top(lambda activity: activity.statement if activity.statement in listed else OTHER)
+    ]
+    waits = [
+        TopWait(
+            it, total.ages_s[it.name] / it.seconds if it.name in total.ages_s else None, WAIT_ADVICE.get(it.name, "")
+        )
+        for it in list_top(lambda activity: activity.wait)
+    ]
     blockers = [(it, total.blockers.get(it.name)) for it in list_top(lambda activity: activity.blocker)]
     return Report(
         all_s / length_s,
-        [TopWait(it, WAIT_ADVICE.get(it.name, "")) for it in list_top(lambda activity: activity.wait)],
-        [TopStatement(it, known, list_causes(known) if known else []) for it, known in statements][:max_rows],
+        waits,
+        sorted(statements, key=lambda it: it.details is None),
+        len(ranked),
         [TopBlocker(it, known, describe_state(known)) for it, known in blockers if known is not None][:max_rows],
         list_top(lambda activity: activity.user)[:max_rows],
         list_top(lambda activity: activity.host)[:max_rows],

@@ -26,7 +26,7 @@ from aurora_mysql.load_history.model import Period
 
 _DAY_S = 24 * HOUR
 MAX_RETENTION_S = 731 * _DAY_S
-_STEPS_S = (1, 2, 5, 10, 30, MINUTE, 2 * MINUTE, 5 * MINUTE, 10 * MINUTE, HOUR, 2 * HOUR, 6 * HOUR, _DAY_S, 7 * _DAY_S)
+_STEPS_S = (1, 2, 5, 10, MINUTE, 2 * MINUTE, 5 * MINUTE, 10 * MINUTE, HOUR, 2 * HOUR, 6 * HOUR, _DAY_S, 7 * _DAY_S)
 
 
 class Grid(NamedTuple):

@@ -12,7 +12,15 @@ from pathlib import Path
 from setproctitle import setthreadtitle
 
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.load_history.history_file import MINUTE, RESOLUTIONS_S, SECOND, HistoryFile, list_parts, round_down
+from aurora_mysql.load_history.history_file import (
+    DAMAGED_SUFFIX,
+    MINUTE,
+    RESOLUTIONS_S,
+    SECOND,
+    HistoryFile,
+    list_parts,
+    round_down,
+)
 from aurora_mysql.load_history.model import Period
 from aurora_mysql.util.threads import start_thread
 
@@ -22,7 +30,6 @@ log = logging.getLogger(__name__)
 MAX_QUEUED_SECONDS = 600
 #: The current minute and hour are written at this interval. A second is written at once.
 FLUSH_INTERVAL_S = 5.0
-DAMAGED_SUFFIX = ".damaged"
 
 
 class GrowingPeriods:
@@ -109,6 +116,9 @@ class HistoryWriter:
             self._close()
             if getattr(error, "sqlite_errorcode", 0) & 0xFF in (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB):
                 self._move_aside()
+        except Exception:  # one period must not end the history
+            log.exception("a period of the load can't be stored")
+            self._close()
         else:
             self._is_failing = False
 

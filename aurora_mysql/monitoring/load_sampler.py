@@ -10,12 +10,11 @@ import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from setproctitle import setthreadtitle
 
-from aurora_mysql.core.types import NativeRecord, NativeState
-from aurora_mysql.engine.locks.report import list_waits
+from aurora_mysql.engine.locks.report import list_first_blockers
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history.model import (
     MAX_DEADLOCKS,
@@ -30,13 +29,11 @@ from aurora_mysql.load_history.model import (
     Statement,
     clip_text,
 )
-from aurora_mysql.monitoring.lock_samples import Blockers, SampledSession, classify_lock, try_describe_deadlock
+from aurora_mysql.monitoring.lock_samples import Blockers, classify_lock, try_describe_deadlock
+from aurora_mysql.monitoring.session_samples import sample_sessions
 from aurora_mysql.sql.context.services import InstanceServices
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.statistics.digest_summary import DigestStatistics
-from aurora_mysql.sql.context.statistics.native_statistics import expand_record
-from aurora_mysql.sql.context.statistics.statement_recorder import describe_running
 from aurora_mysql.sql.parse.tokens.digest import MAX_SCANNED_CHARS, Digest
 from aurora_mysql.util.threads import start_thread
 
@@ -46,15 +43,7 @@ log = logging.getLogger(__name__)
 _OFFSET_S = 0.02
 #: Computing digests stops after this time in a sample, so that a flood of statements costs little more than a few.
 _DIGEST_BUDGET_S = 0.005
-_NATIVE_WAITS: dict[NativeState, Wait] = {
-    "running": Wait.CPU,
-    "lock_wait": Wait.ROW_LOCK,
-    "page_wait": Wait.DISK_READ,
-    "commit_queued": Wait.COMMIT,
-    "committing": Wait.COMMIT,
-}
-#: A session can have these waits although Python runs no statement for it.
-_WAITS_WITHOUT_STATEMENT = (Wait.PLANNING, Wait.COMMIT)
+_MAX_KEYWORD_BYTES = 32
 
 
 class LoadSampler:
@@ -101,9 +90,9 @@ class LoadSampler:
 
     def sample(self, time_s: int) -> Period:
         """Return the load of the second that begins at `time_s`."""
-        sessions = {session.id: session for session in (*self._sample_native(), *self._sample_python())}
+        sessions = {session.id: session for session in sample_sessions(self._services)}
         period = Period(time_s, time_s + 1)
-        waits = list_waits(self._services.engine.locks) if sessions else []
+        waits = list_first_blockers(self._services.engine.locks) if sessions else []
         for request, _ in waits:
             if (session := sessions.get(request.session_id)) is not None:
                 sessions[session.id] = session._replace(wait=classify_lock(request))
@@ -114,35 +103,14 @@ class LoadSampler:
             record, key = session.record, ""
             if record is not None:
                 digest = self._find_digest(record, known, may_compute=time.thread_time() < until_s)
-                key = OTHER if digest is None else _add_statement(period, digest, record)
+                key = OTHER if digest is None else _add_statement(period, digest, record, session.account)
+                period.ages_s[session.wait.value] += record.latency_s
             names = (clip_text(name, MAX_NAME_BYTES) for name in (session.database, session.user, session.host))
             period.seconds[Activity(self._instance, session.wait.value, key, *names, blockers.find(session.id))] += 1
             self.seconds[session.wait] += 1
         period.blockers = blockers.described
         self._take_deadlocks(period)
         return period
-
-    def _sample_native(self) -> list[SampledSession]:
-        engine, sessions = self._services.engine, []
-        for session_id, state, fields in engine.native.core.take_samples():
-            record, wait = expand_record(NativeRecord(*fields)), _NATIVE_WAITS[state]
-            if state == "commit_queued" and engine.native_commits.is_throttled:
-                wait = Wait.THROTTLING
-            sessions.append(SampledSession(session_id, wait, record.user, record.host, record.database, record))
-        return sessions
-
-    def _sample_python(self) -> Iterator[SampledSession]:
-        # The states are copied first, because the event loop continues while this thread describes them.
-        active = [
-            (ctx, ctx.wait, ctx.running)
-            for ctx in self._services.processes.copy_sessions()
-            if ctx.running is not None or ctx.wait in _WAITS_WITHOUT_STATEMENT
-        ]
-        for ctx, wait, running in active:
-            record = _find_record(ctx, wait) if running is None else describe_running(ctx, running)
-            yield SampledSession(
-                ctx.session_id, wait, ctx.login_user or ctx.user.user, ctx.login_host, ctx.database, record
-            )
 
     def _find_digest(self, record: StatementRecord, known: dict[str, Digest], *, may_compute: bool) -> Digest | None:
         row: DigestStatistics | None = record.shape.summary
@@ -171,12 +139,7 @@ class LoadSampler:
         self._reported_deadlocks += count
 
 
-def _find_record(ctx: SessionContext, wait: Wait) -> StatementRecord | None:
-    """Return the statement of a session whose native commit has been handed to the event loop."""
-    return ctx.last_statement if wait is Wait.COMMIT else None
-
-
-def _add_statement(period: Period, digest: Digest, record: StatementRecord) -> str:
+def _add_statement(period: Period, digest: Digest, record: StatementRecord, account: tuple[str, str]) -> str:
     """Describe a digest with its first execution in the period, and return its key."""
     if digest.hash in period.statements:
         return digest.hash
@@ -188,12 +151,12 @@ def _add_statement(period: Period, digest: Digest, record: StatementRecord) -> s
         clip_text(digest.text, MAX_TEXT_BYTES),
         kept := clip_text(example, MAX_EXAMPLE_BYTES),
         kept == example and len(short.sql) == len(record.sql),
-        record.type or digest.text.partition(" ")[0][:20].upper(),
+        clip_text(record.type or digest.text.partition(" ")[0].upper(), _MAX_KEYWORD_BYTES),
         record.shape.dialect is not None,
         clip_text(record.database, MAX_NAME_BYTES),
-        record.account.user,
-        record.account.host,
-        max(0.0, time.time() - record.started_s),
+        clip_text(account[0], MAX_NAME_BYTES),
+        clip_text(account[1], MAX_NAME_BYTES),
+        record.latency_s,
         str(record.python_reason or ""),
         str(record.duckdb_reason or ""),
     )

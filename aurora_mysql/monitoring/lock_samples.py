@@ -22,11 +22,11 @@ from aurora_mysql.load_history.model import (
     Participant,
     clip_text,
 )
+from aurora_mysql.monitoring.session_samples import SampledSession, describe_unfinished
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import StatementRecord
 from aurora_mysql.sql.context.statistics.native_statistics import expand_record
-from aurora_mysql.sql.context.statistics.statement_recorder import describe_running
 from aurora_mysql.sql.statements.show.information_schema.locks import describe_resource
 
 #: The first participants of a longer cycle are kept.
@@ -39,17 +39,6 @@ _LOCK_WAITS = {
 }
 #: The ages of a statement and of its transaction are measured at slightly different times.
 _CLOCK_SLACK_S = 0.1
-
-
-class SampledSession(NamedTuple):
-    """A running or waiting session. `id` is its `session_id`, and `record` is None if it has no statement yet."""
-
-    id: int
-    wait: Wait
-    user: str
-    host: str
-    database: str
-    record: StatementRecord | None
 
 
 class _Holder(NamedTuple):
@@ -76,13 +65,11 @@ class Blockers:
         instance: str,
         time_s: int,
         sessions: Mapping[int, SampledSession],
-        waits: Sequence[report.Wait],
+        waits: Sequence[tuple[LockEntry, LockEntry | None]],
     ) -> None:
         self._services, self._instance, self._time_s, self._sessions = services, instance, time_s, sessions
-        #: By waiting session, the oldest of its blockers.
-        self._blocking = {
-            request.session_id: min(others, key=lambda other: other.owner_id) for request, others in waits if others
-        }
+        #: By waiting session, its blocker.
+        self._blocking = {request.session_id: blocker for request, blocker in waits if blocker is not None}
         counts = Counter(entry.owner_id for waiter, entry in self._blocking.items() if waiter in sessions)
         entries = {entry.owner_id: entry for entry in self._blocking.values()}
         self.described = {
@@ -149,7 +136,7 @@ def _find_holder(services: InstanceServices, entry: LockEntry) -> _Holder:
         return _Holder(0, "", "", "", age_s, None)
     running = ctx.running
     records = (
-        None if running is None else describe_running(ctx, running),
+        None if running is None else describe_unfinished(ctx, running),
         None if native is None else expand_record(NativeRecord(*native)),
         ctx.last_statement,
     )

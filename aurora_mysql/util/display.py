@@ -21,6 +21,15 @@ def format_seconds(seconds: float) -> str:
     return f"{int(seconds)} s"
 
 
+def format_ms(value_ms: float | None) -> str:
+    if value_ms is None:
+        return "–"
+    if value_ms >= 100_000:
+        return format_seconds(value_ms / 1000)
+    value, unit = (value_ms / 1000, "s") if value_ms >= 1000 else (value_ms, "ms")
+    return f"{value:.{0 if value >= 100 or not value else 1 if value >= 1 else 2}f} {unit}"
+
+
 def compact_digest(text: str) -> str:
     """Return a digest's text without the quotes around simple names and the spaces around punctuation."""
     return _DIGEST_PART.sub(

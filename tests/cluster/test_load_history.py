@@ -103,6 +103,7 @@ def test_a_missing_index_shows_with_its_plan(cluster, user, connect):
     (digest,) = [key for key, it in load.statements.items() if "`customer` = ?" in it.text]
     report = json.loads(run_command(cluster, "--since", "5m", "--statement", digest[:10], "--json"))
     (statement,) = report["statements"]
+    assert "full_scan" in statement["cause"]
     assert statement["load"]["name"] == digest and "DuckDB" in statement["load"]["waits"]
     assert dict(zip(report["plan"]["columns"], report["plan"]["rows"][0], strict=True))["type"] == "ALL"
     cluster.query(f"REVOKE SELECT ON *.* FROM {user}")
@@ -200,9 +201,12 @@ def test_bad_options_are_refused(cluster, arguments, message):
 
 
 def test_a_slow_disk_shows_as_commits(cluster, user, connect):
+    began_s = int(time.time()) + 1
     with incidents.slow_disk(connect, 4):
         load = wait_for_samples(cluster, user, "commit", 8)
     assert {activity.statement for activity in load.seconds if activity.wait == "commit"} <= load.statements.keys()
+    commits, *_ = json.loads(run_command(cluster, "--since", str(began_s), "--json"))["waits"]
+    assert commits["load"]["name"] == "commit" and commits["age_s"] > 0.02
 
 
 def test_the_history_survives_a_failover_and_a_stop_and_is_encrypted(cluster):

@@ -22,11 +22,12 @@ from aurora_mysql.load_history.advice import build_plan_request, find_plan_obsta
 from aurora_mysql.load_history.model import MAX_STATEMENTS, Statement
 from aurora_mysql.load_history.report import Report, build_report
 from aurora_mysql.load_history.summary import Grid, Histories, Selection, Summary
+from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.query_logs.escaping import escape_line
 
 #: The chart has a line for each step.
 _MAX_STEPS = 30
-_PLAN_TIMEOUT_S = 10.0
+_SUMMARY_TIMEOUT_S, _PLAN_TIMEOUT_S = 60.0, 10.0
 
 
 class LoadCommand:
@@ -76,16 +77,21 @@ class LoadCommand:
         return int(bool(summary.problems))
 
     def _summarize(self, options: argparse.Namespace, selection: Selection) -> Summary:
-        """Ask the supervisor, which also asks the other machines, or read this machine's files if none is running."""
+        """Ask the supervisor, which also asks the other machines, or else read this machine's files."""
         config = self._load_config(options)
         directory = DataDir(config.data_dir)
         state = directory.load()
-        if directory.find_process("supervisor") is not None:
+        try:
+            message = self._call_supervisor(options, "load", timeout_s=_SUMMARY_TIMEOUT_S, selection=selection)
+        except ControlError as error:
+            root = unlock_cluster(directory, state, key=options.key or config.encryption_key)
+            summary = Histories(directory.load_histories, root).summarize(selection)
+            if NodeDirectory(directory.root).exists:
+                summary.problems["the other machines"] = str(error)
+        else:
             summary = Summary(selection.grid)
-            summary.add_message(self._call_supervisor(options, "load", selection=selection))
-            return summary
-        root = unlock_cluster(directory, state, key=options.key or config.encryption_key)
-        return Histories(directory.load_histories, root).summarize(selection)
+            summary.add_message(message)
+        return summary
 
     def _explain(self, options: argparse.Namespace, statement: Statement) -> dict[str, Any]:
         """Return the `columns` and `rows` of the example's current plan, or the `problem` that prevents that."""

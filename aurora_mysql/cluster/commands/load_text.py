@@ -6,16 +6,15 @@ import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from aurora_mysql.load_history.advice import list_causes
 from aurora_mysql.load_history.model import Statement, rank
-from aurora_mysql.load_history.report import Contributor, Report, TopBlocker, TopStatement
+from aurora_mysql.load_history.report import Contributor, Report, TopBlocker, TopStatement, TopWait
 from aurora_mysql.load_history.summary import Summary
 from aurora_mysql.query_logs.escaping import escape_line
-from aurora_mysql.util.display import compact_digest, format_seconds, format_time
+from aurora_mysql.util.display import compact_digest, format_ms, format_seconds, format_time
 
 _WIDTH_CHARS, _BAR_CHARS, _DIGEST_CHARS = 120, 40, 12
-#: The waits get these in the order of their load. All further ones share the last.
-_BAR_MARKS = "#=+:."
+#: The waits get these in the order of their load.
+_BAR_MARKS = "#=+:o*x.%~@&"
 _INDENT = " " * 6
 
 
@@ -29,8 +28,8 @@ def format_report(summary: Summary, report: Report) -> str:
         lines.append(f"For a part of this period, only the totals of each {summary.resolution_s} s are left.")
     sections = {
         "Sessions over time": _draw_chart(summary, report),
-        "Waits": (line for it in report.waits for line in (_format_row(it.load, it.load.name), *_wrap(it.advice))),
-        "Statements": (line for statement in report.statements for line in _format_top_statement(statement)),
+        "Waits": (line for wait in report.waits for line in _format_wait(wait)),
+        "Statements": (line for statement in report.statements for line in _format_top_statement(statement, report)),
         "Blockers": (line for blocker in report.blockers for line in _format_blocker(blocker)),
         "Accounts": (_format_row(it, it.name or "(none)") for it in report.accounts),
         "Hosts": (_format_row(it, it.name or "(none)") for it in report.hosts),
@@ -45,7 +44,7 @@ def format_report(summary: Summary, report: Report) -> str:
 
 
 def _draw_chart(summary: Summary, report: Report) -> Iterator[str]:
-    marks = {it.load.name: _BAR_MARKS[min(number, len(_BAR_MARKS) - 1)] for number, it in enumerate(report.waits)}
+    marks = {it.load.name: _BAR_MARKS[number % len(_BAR_MARKS)] for number, it in enumerate(report.waits)}
     steps = [{wait: summary.points[wait][index] for wait in marks} for index in range(len(summary.grid.times_s))]
     scale = _BAR_CHARS / max(1.0, *(sum(step.values()) for step in steps))
     for time_s, step in zip(summary.grid.times_s, steps, strict=True):
@@ -78,16 +77,21 @@ def _format_waits(waits: Mapping[str, float]) -> str:
     return ", ".join(f"{wait} {share:.0%}" for wait, share in waits.items())
 
 
-def _format_top_statement(statement: TopStatement) -> Iterator[str]:
+def _format_wait(wait: TopWait) -> Iterator[str]:
+    age = "" if wait.age_s is None else f", in statements that had run for {format_ms(1000 * wait.age_s)} on average"
+    yield _format_row(wait.load, wait.load.name + age)
+    yield from _wrap(wait.advice)
+
+
+def _format_top_statement(statement: TopStatement, report: Report) -> Iterator[str]:
     load, details = statement.load, statement.details
     if details is None:
-        yield _format_row(load, "(all other statements)" if load.name else "(no statement yet)")
+        yield _format_row(load, f"All other statements; at least {report.statement_count} different ones were sampled")
         yield from _wrap(_format_waits(load.waits))
         return
     yield _format_row(load, compact_digest(details.text))
     yield from _wrap(f"digest {load.name[:_DIGEST_CHARS]}; {_format_waits(load.waits)}")
-    for cause in statement.causes:
-        yield from _wrap(cause)
+    yield from _wrap(statement.cause or "")
 
 
 def _format_blocker(blocker: TopBlocker) -> Iterator[str]:
@@ -116,8 +120,8 @@ def _format_deadlocks(report: Report) -> Iterator[str]:
 
 def format_statement(statement: Statement) -> str:
     where = f" in the database {statement.database}" if statement.database else ""
-    heading = f"The execution that had run longest, {statement.elapsed_s:.3f} s{where}"
-    return "\n".join(("", *map(escape_line, (heading, f"  {statement.example}", *list_causes(statement)))))
+    heading = f"The execution that had run longest, {format_ms(1000 * statement.elapsed_s)}{where}"
+    return "\n".join(("", *map(escape_line, (heading, f"  {statement.example}"))))
 
 
 def format_plan(plan: Mapping[str, Any]) -> str:

@@ -37,7 +37,7 @@ async def run_internal_sql(
     monitoring doesn't show up in its own results. With the user and the host of an `account`, the session has only the
     privileges that a login of that account starts with.
     """
-    user = executor.find_account(*account) if account else INTERNAL_USER
+    user = executor.engine.catalog.users.get((account[0], account[1])) if account else INTERNAL_USER
     if user is None:
         raise ControlError(f"the account {'@'.join(account)} no longer exists")
     ctx = SessionContext(executor.services.processes.next_id(), user, user.user, user.host)

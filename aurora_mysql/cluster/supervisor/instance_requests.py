@@ -16,7 +16,6 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.config import MAX_READERS, InstanceSpec
 from aurora_mysql.cluster.state.config_checks import check_instance
 from aurora_mysql.cluster.state.instance_list import next_instance, prepare_instance
-from aurora_mysql.cluster.supervisor.load_histories import prune_removed_histories
 from aurora_mysql.cluster.supervisor.removed_logs import prune_removed_logs
 from aurora_mysql.cluster.supervisor.supervisor import Supervisor
 from aurora_mysql.util.addresses import format_endpoint
@@ -141,10 +140,6 @@ class InstanceRequests:
                 del supervisor.members[id]
                 await asyncio.to_thread(shutil.rmtree, supervisor.directory.instance(id), True)
                 await asyncio.to_thread(prune_removed_logs, supervisor.directory, set(supervisor.members))
-                retention_s = supervisor.config.load_retention_s
-                await asyncio.to_thread(
-                    prune_removed_histories, supervisor.directory, set(supervisor.members), retention_s
-                )
         return {"id": id}
 
     async def remove_reader(self, id: str | None = None) -> dict[str, Any]:

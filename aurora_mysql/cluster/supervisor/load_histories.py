@@ -1,21 +1,22 @@
-"""The supervisor's part in the history of load: it answers for its machine, and deletes removed instances' files."""
+"""The supervisor's part in the history of load: it answers for its machine, and deletes files that are left over."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.load_history.history_file import list_instances, list_parts, locate_file
+from aurora_mysql.load_history.history_file import DAMAGED_SUFFIX, list_instances, list_parts, locate_file
 from aurora_mysql.load_history.summary import Histories, Selection, SummaryMessage
 
 log = logging.getLogger(__name__)
 
-KEPT_REMOVED_INSTANCES = 30
+KEPT_UNUSED_FILES = 30
+_PRUNE_INTERVAL_S = 3600.0
 _PEER_TIMEOUT_S = 30.0
 
 
@@ -33,16 +34,24 @@ async def summarize_machines(histories: Histories, peers: Mapping[str, Peer], se
     return summary.to_message()
 
 
-def prune_removed_histories(directory: DataDir, members: Collection[str], retention_s: float) -> None:
-    """Delete the histories of removed instances that have expired, and all but the most recent of the others."""
+async def keep_pruning(directory: DataDir, list_recording: Callable[[], Collection[str]], retention_s: float) -> None:
+    """Prune the histories now and then. `list_recording` returns the instances that maintain their own files."""
+    while True:
+        await asyncio.to_thread(prune_unused_histories, directory, list_recording(), retention_s)
+        await asyncio.sleep(_PRUNE_INTERVAL_S)
+
+
+def prune_unused_histories(directory: DataDir, recording: Collection[str], retention_s: float) -> None:
+    """Of the files that no instance writes, delete those that have expired, and all but the most recent others."""
+    folder = directory.load_histories
     try:
-        names = (name for name in list_instances(directory.load_histories) if name not in members)
-        paths = (locate_file(directory.load_histories, name) for name in names)
+        paths = [locate_file(folder, name) for name in list_instances(folder) if name not in recording]
+        paths += folder.glob(f"*{DAMAGED_SUFFIX}")
         # An instance that was killed has written only to SQLite's log since that was last merged.
         times = [(max(part.stat().st_mtime for part in list_parts(it) if part.exists()), it) for it in paths]
         for number, (changed_s, path) in enumerate(sorted(times, reverse=True)):
-            if number >= KEPT_REMOVED_INSTANCES or changed_s < time.time() - retention_s:
+            if number >= KEPT_UNUSED_FILES or changed_s < time.time() - retention_s:
                 for part in list_parts(path):
                     part.unlink(missing_ok=True)
     except OSError as error:
-        log.warning("failed to delete the load histories of removed instances: %s", error)
+        log.warning("failed to delete old histories of load: %s", error)

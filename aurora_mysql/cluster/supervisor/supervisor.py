@@ -40,7 +40,7 @@ from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Setting
 from aurora_mysql.cluster.supervisor.auto_scaler import AutoScaler, read_rules
 from aurora_mysql.cluster.supervisor.checkpoint_schedule import CheckpointSchedule
 from aurora_mysql.cluster.supervisor.key_monitor import KeyMonitor
-from aurora_mysql.cluster.supervisor.load_histories import prune_removed_histories
+from aurora_mysql.cluster.supervisor.load_histories import keep_pruning
 from aurora_mysql.cluster.supervisor.manager_monitor import ManagerMonitor
 from aurora_mysql.cluster.supervisor.orphans import reap_orphans
 from aurora_mysql.cluster.supervisor.router_monitor import RouterMonitor
@@ -108,8 +108,12 @@ class Supervisor(InstanceGroup):
             store_file_rules(self.directory, self.config.security_rules)
             self._tasks.add(asyncio.create_task(reload_rules(self.directory), name="reload-adopted"))
             self._tasks.add(asyncio.create_task(reap_orphans(), name="reap-orphans"))
-            members = {spec.id for spec in self.state.members}
-            prune_removed_histories(self.directory, members, self.config.load_retention_s)
+            pruning = keep_pruning(
+                self.directory,
+                lambda: {spec.id for spec in self.state.members if self.config.load_sampling},
+                self.config.load_retention_s,
+            )
+            self._tasks.add(asyncio.create_task(pruning, name="prune-load"))
             self.start_instances()
             self._start_router()
             if NodeDirectory(self.directory.root).exists:

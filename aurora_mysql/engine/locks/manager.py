@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import logging
 import time
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
@@ -25,6 +26,8 @@ from weakref import WeakValueDictionary
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import LockMode, LockStatistics
 from aurora_mysql.errors import mysql_error
+
+log = logging.getLogger(__name__)
 
 Resource = tuple[Any, ...]
 
@@ -144,7 +147,10 @@ class LockManager:
     def report_deadlock(self, victim_sql: str = "") -> None:
         """Call this before a deadlock's victim is rolled back, with its statement if its session doesn't show that."""
         for listener in self.deadlock_listeners:
-            listener(victim_sql)
+            try:
+                listener(victim_sql)
+            except Exception:  # the victim must still be rolled back and answered
+                log.exception("a deadlock could not be recorded")
 
     def wake(self, owner_ids: Sequence[int]) -> None:
         """Continue the owners whose waits the core has granted or refused."""

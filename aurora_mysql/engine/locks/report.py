@@ -41,6 +41,13 @@ def list_waits(locks: LockManager) -> list[Wait]:
     return [Wait(LockEntry(*one), list(map(LockEntry._make, blockers))) for one, blockers in locks.native.list_waits()]
 
 
+def list_first_blockers(locks: LockManager) -> list[tuple[LockEntry, LockEntry | None]]:
+    """Return each request with one of its blockers. This stays cheap even if thousands of sessions wait."""
+    return [
+        (LockEntry(*one), LockEntry(*other) if other else None) for one, other in locks.native.list_first_blockers()
+    ]
+
+
 def list_locks(locks: LockManager) -> Iterator[LockEntry]:
     """Yield every lock that is held, and then every request."""
     for owner_id in locks.native.list_owners():

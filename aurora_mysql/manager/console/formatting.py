@@ -33,15 +33,6 @@ def format_age(value: float | dt.datetime) -> str:
     return f"{format_seconds(abs(age_s))} {'ago' if age_s > -1 else 'from now'}"
 
 
-def format_ms(value_ms: float | None) -> str:
-    if value_ms is None:
-        return "–"
-    if value_ms >= 100_000:
-        return format_seconds(value_ms / 1000)
-    value, unit = (value_ms / 1000, "s") if value_ms >= 1000 else (value_ms, "ms")
-    return f"{value:.{0 if value >= 100 or not value else 1 if value >= 1 else 2}f} {unit}"
-
-
 def format_count(value: float) -> str:
     return f"{round(value):,}"
 

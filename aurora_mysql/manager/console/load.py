@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.engine.waits import Wait
-from aurora_mysql.load_history.advice import build_plan_request, find_plan_obstacle, list_causes
+from aurora_mysql.load_history.advice import build_plan_request, find_plan_obstacle
 from aurora_mysql.load_history.model import Statement
 from aurora_mysql.load_history.report import build_report
 from aurora_mysql.load_history.summary import Grid, Selection, Summary, list_missing
@@ -80,7 +80,7 @@ def _describe_chart(summary: Summary) -> str:
 
 
 async def _explain(cluster: ClusterAccess, statement: Statement) -> Params:
-    variables: Params = {"causes": list_causes(statement), "plan_problem": find_plan_obstacle(statement)}
+    variables: Params = {"plan_problem": find_plan_obstacle(statement)}
     if variables["plan_problem"] is None:
         request = build_plan_request(statement)
         try:

@@ -24,7 +24,7 @@ _ENVIRONMENT.filters.update(
     age=formatting.format_age,
     digest=display.compact_digest,
     endpoint=format_endpoint,
-    ms=formatting.format_ms,
+    ms=display.format_ms,
     number=formatting.format_count,
     percent="{:.0%}".format,
     seconds=display.format_seconds,

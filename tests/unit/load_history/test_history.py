@@ -11,7 +11,7 @@ from contextlib import closing
 import pytest
 
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.supervisor.load_histories import KEPT_REMOVED_INSTANCES, prune_removed_histories
+from aurora_mysql.cluster.supervisor.load_histories import KEPT_UNUSED_FILES, prune_unused_histories
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history import model
 from aurora_mysql.load_history.advice import WAIT_ADVICE
@@ -88,7 +88,7 @@ def test_all_resolutions_have_the_same_load_also_after_a_restart_or_a_clock_chan
     write(tmp_path, [make_second(START_S + 7 * number, sessions=2) for number in range(600)])
     write(tmp_path, [make_second(START_S + 4193), make_second(START_S + 7)])
     write(tmp_path, [make_second(START_S, instance="two")], "two")
-    assert [sum_load(tmp_path, START_S, START_S + 2 * HOUR, step_s) for step_s in (30, 300, HOUR)] == [1203] * 3
+    assert [sum_load(tmp_path, START_S, START_S + 2 * HOUR, step_s) for step_s in (10, 300, HOUR)] == [1203] * 3
 
 
 def test_longer_periods_stand_in_for_deleted_ones_until_the_retention_ends(tmp_path):
@@ -141,9 +141,9 @@ def test_the_writer_keeps_a_damaged_file_and_begins_another(tmp_path):
 
 
 def test_the_last_step_is_an_average_over_the_time_that_has_passed():
-    summary = Summary(Grid.choose(START_S, START_S + 9999, 3, START_S + 75))
-    assert summary.grid == (START_S, START_S + 75, 30)
-    for time_s in range(START_S + 60, START_S + 75):
+    summary = Summary(Grid.choose(START_S, START_S + 9999, 3, START_S + 135))
+    assert summary.grid == (START_S, START_S + 135, 60)
+    for time_s in range(START_S + 120, START_S + 135):
         summary.add_period(make_second(time_s, sessions=4))
     merged = Summary(summary.grid)
     for _ in range(2):
@@ -154,10 +154,10 @@ def test_the_last_step_is_an_average_over_the_time_that_has_passed():
 def test_only_expired_or_surplus_histories_of_removed_instances_are_deleted(tmp_path):
     directory = DataDir(tmp_path)
     directory.load_histories.mkdir()
-    ages_s = {"member": 9 * DAY_S, "expired": 8 * DAY_S, **{f"r{n}": n for n in range(KEPT_REMOVED_INSTANCES + 1)}}
+    ages_s = {"member": 9 * DAY_S, "expired": 8 * DAY_S, **{f"r{n}": n for n in range(KEPT_UNUSED_FILES + 1)}}
     for name, age_s in ages_s.items():
         (path := locate_file(directory.load_histories, name)).touch()
         os.utime(path, (time.time() - 10 * age_s if name[0] == "r" else time.time() - age_s,) * 2)
-    prune_removed_histories(directory, {"member"}, 7 * DAY_S)
+    prune_unused_histories(directory, {"member"}, 7 * DAY_S)
     kept = set(Histories(directory.load_histories).list_instances())
-    assert ages_s.keys() - kept == {"expired", f"r{KEPT_REMOVED_INSTANCES}"}
+    assert ages_s.keys() - kept == {"expired", f"r{KEPT_UNUSED_FILES}"}

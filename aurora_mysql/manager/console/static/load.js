@@ -45,6 +45,7 @@ function createPlot(target, chart) {
   };
   const options = {
     ...describeAxes(target, HEIGHT_PX),
+    padding: [8, 26, 0, 0],
     cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false }, dataIdx: findBar },
     scales: {
       x: { range: (plot) => [plot.data[0][0], plot.data[0].at(-1) + chart.step] },

@@ -12,7 +12,7 @@ import pytest
 
 from aurora_mysql.core.types import LockEntry
 from aurora_mysql.engine.locks.manager import LockManager, LockOwner, Resource
-from aurora_mysql.engine.locks.report import list_locks
+from aurora_mysql.engine.locks.report import list_first_blockers, list_locks
 from aurora_mysql.errors import MySQLError
 from tests.support.engine_world import owner, until, waiting
 from tests.support.standalone_core import row_lock, with_locks
@@ -43,6 +43,8 @@ def _blockers(locks: LockManager) -> dict[int, set[int]]:
 def _check(locks: LockManager) -> None:
     blockers = _blockers(locks)
     assert all(blockers.values()), "a session waits without a blocker"
+    first = {request.session_id: blocker.session_id for request, blocker in list_first_blockers(locks)}
+    assert first.keys() == blockers.keys() and all(first[waiter] in blockers[waiter] for waiter in first)
     while blockers:  # a session that waits only for running sessions can eventually proceed
         free = [who for who, others in blockers.items() if not others & blockers.keys()]
         assert free, "sessions wait for each other, and none was chosen as the victim"

@@ -128,11 +128,11 @@ def test_a_search_for_children_does_not_restart_for_each_page(cold, monkeypatch,
 def test_other_sessions_commit_while_one_waits_for_a_page(cold, monkeypatch):
     (server, evict), is_waiting, may_read, fetch = cold, threading.Event(), threading.Event(), attempt.fetch_pages
 
-    async def fetch_slowly(executor, pages):
+    async def fetch_slowly(executor, pages, session):
         if not is_waiting.is_set():
             is_waiting.set()
             await asyncio.to_thread(may_read.wait, 60)
-        await fetch(executor, pages)
+        await fetch(executor, pages, session)
 
     monkeypatch.setattr(attempt, "fetch_pages", fetch_slowly)
     with server.connect() as slow, server.connect() as other, ThreadPoolExecutor(1) as pool:

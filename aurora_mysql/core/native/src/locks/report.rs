@@ -1,5 +1,6 @@
 //! What `performance_schema`, the status variables and prepared XA transactions need to know about locks.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use super::mode::Mode;
@@ -112,11 +113,34 @@ impl LockManager {
                 .map(|holder| describe_held(name, holder, self.get_mode(holder.id, name).map_or(GAP, Mode::label)))
                 .collect();
             if blockers.is_empty() {
-                blockers.extend(self.find_blocking_requests(owner).pop().map(|ahead| self.describe_wait(ahead)));
+                blockers.extend(self.find_blocking_requests(owner).last().map(|ahead| self.describe_wait(ahead)));
             }
             (self.describe_wait(owner), blockers)
         };
         waits.into_iter().map(|(&owner, wait)| describe(owner, &wait.name)).collect()
+    }
+
+    /// Returns each request with one blocker: its oldest conflicting holder, or else the first conflicting request.
+    ///
+    /// Unlike `list_waits`, this takes linear time even if thousands wait for a lock that thousands hold.
+    pub fn list_first_blockers(&self) -> Vec<(Entry, Option<Entry>)> {
+        let mut oldest_holders = BTreeMap::new();
+        let mut found = Vec::new();
+        for (&owner, wait) in self.waits.iter().filter(|(_, wait)| wait.state == WaitState::Waiting) {
+            let name = &wait.name;
+            let find_oldest = || self.find_blocking_holders(owner).into_iter().min_by_key(|holder| holder.id);
+            let holder = match &wait.target {
+                Target::Gaps(insertion) => self.find_gap_holders(owner, insertion).next(),
+                Target::Lock(request, _) if request.is_upgrade => find_oldest(),
+                Target::Lock(request, _) => {
+                    *oldest_holders.entry((name, request.mode as u8)).or_insert_with(find_oldest)
+                }
+            };
+            let held = holder.map(|it| describe_held(name, it, self.get_mode(it.id, name).map_or(GAP, Mode::label)));
+            let find_ahead = || self.find_blocking_requests(owner).next().map(|ahead| self.describe_wait(ahead));
+            found.push((self.describe_wait(owner), held.or_else(find_ahead)));
+        }
+        found
     }
 
     pub(super) fn describe_wait(&self, owner: Owner) -> Entry {

@@ -182,10 +182,13 @@ impl LockManager {
     }
 
     /// Returns the owners whose earlier requests a waiting owner waits for.
-    pub(super) fn find_blocking_requests(&self, owner: Owner) -> Vec<Owner> {
-        let Wait { name, target: Target::Lock(request, _), .. } = &self.waits[&owner] else { return Vec::new() };
-        let ahead = self.locks[name].queue().take_while(|other| !request.is_upgrade && other.owner != owner);
-        ahead.filter(|other| other.mode.bit() & request.mode.conflicts() != 0).map(|other| other.owner).collect()
+    pub(super) fn find_blocking_requests(&self, owner: Owner) -> impl Iterator<Item = Owner> {
+        let Wait { name, target, .. } = &self.waits[&owner];
+        let request = if let Target::Lock(request, _) = target { Some(*request) } else { None };
+        request.into_iter().flat_map(move |request| {
+            let ahead = self.locks[name].queue().take_while(move |other| !request.is_upgrade && other.owner != owner);
+            ahead.filter(move |other| other.mode.bit() & request.mode.conflicts() != 0).map(|other| other.owner)
+        })
     }
 
     fn wake(&mut self, owner: Owner, state: WaitState) {

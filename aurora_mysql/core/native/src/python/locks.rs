@@ -192,6 +192,15 @@ impl Locks {
         waits.iter().map(|(wait, blockers)| Ok((convert_entry(py, wait)?, convert_entries(py, blockers)?))).collect()
     }
 
+    fn list_first_blockers<'py>(&self, py: Python<'py>) -> PyResult<Tuples<'py>> {
+        let waits = self.shared().latch().locks.list_first_blockers();
+        let convert = |(request, blocker): &(Entry, Option<Entry>)| {
+            let blocker = blocker.as_ref().map(|entry| convert_entry(py, entry)).transpose()?;
+            (convert_entry(py, request)?, blocker).into_pyobject(py)
+        };
+        waits.iter().map(convert).collect()
+    }
+
     fn get_statistics(&self) -> (u64, u64, u64, u64, f64, f64) {
         let all = self.shared().latch().locks.statistics;
         (all.waiting, all.waits, all.timeouts, all.deadlocks, all.total_wait.as_secs_f64(), all.max_wait.as_secs_f64())

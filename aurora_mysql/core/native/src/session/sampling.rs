@@ -11,11 +11,13 @@ use super::connection::Connection;
 use super::freshness::get_time_ns;
 use super::runner::{Runner, Wait};
 use super::statement::Statement;
-use super::statistics::Record;
+use super::statistics::{Record, Source};
 use crate::ids::{OwnerId, SessionId};
 
 /// Further samples are dropped, which happens only while nothing collects them.
-const MAX_RUNNING_SAMPLES: usize = 2048;
+const MAX_RUNNING_SAMPLES: usize = 1024;
+/// Python reads no more of a text for its digest and its example.
+const MAX_KEPT_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy)]
 pub enum State {
@@ -65,7 +67,15 @@ impl Runner {
     pub(super) fn note_statement(&mut self, core: &Core, statement: &Statement, command: &[u8], stays_open: bool) {
         let second = get_second();
         let is_sampled = std::mem::replace(&mut self.ready_second, second) != second;
-        let describe = || self.describe(statement, command, self.measure(0, 0));
+        let describe = || {
+            let mut record = self.describe(statement, command, self.measure(0, 0));
+            if let Source::Text(sql) = &mut record.source
+                && sql.len() > MAX_KEPT_BYTES
+            {
+                *sql = sql[..MAX_KEPT_BYTES].to_vec();
+            }
+            record
+        };
         if is_sampled {
             let mut samples = core.running_samples.0.lock().unwrap();
             if samples.len() < MAX_RUNNING_SAMPLES {

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import chain, islice
 
+from aurora_mysql.errors import mysql_error
 from aurora_mysql.load_history.history_file import HOUR, MINUTE, round_down
 from aurora_mysql.load_history.model import Period
 from aurora_mysql.load_history.summary import MAX_RETENTION_S, Grid, Histories
@@ -65,8 +66,8 @@ def _list_deadlocks(period: Period, convert: Callable[[float], dt.datetime]) -> 
             yield convert(time_s), instance, it.connection_id, it.user, it.host, it.lock, statement, int(it.is_victim)
 
 
-def _read_rows(histories: Histories, list_rows: ListRows, zone: dt.tzinfo, problems: dict[str, str]) -> list[Row]:
-    """Return the newest rows of all instances, with one more than MAX_ROWS if there are more."""
+def _read_rows(histories: Histories, list_rows: ListRows, ctx: SessionContext, problems: dict[str, str]) -> list[Row]:
+    """Return the newest rows of all instances, and one more than MAX_ROWS if there are more. KILL ends this."""
     now_s = int(time.time())
     boundary_s = round_down(now_s - _MINUTES_S, HOUR)
     # Each grid is read at once, so short ones keep the memory small while the rows come newest first.
@@ -78,9 +79,11 @@ def _read_rows(histories: Histories, list_rows: ListRows, zone: dt.tzinfo, probl
     instances = histories.list_instances()
 
     def convert(time_s: float) -> dt.datetime:
-        return dt.datetime.fromtimestamp(time_s, zone).replace(tzinfo=None)
+        return dt.datetime.fromtimestamp(time_s, ctx.settings.tzinfo).replace(tzinfo=None)
 
     def read(grid: Grid) -> Iterator[Row]:
+        if ctx.kill_query:
+            raise mysql_error(1317)
         periods = sorted(histories.read(instances, grid, problems), key=lambda period: -period.start_s)
         return chain.from_iterable(list_rows(period, convert) for period in periods)
 
@@ -94,7 +97,7 @@ async def _load_rows(list_rows: ListRows, ctx: SessionContext, services: Instanc
     problems: dict[str, str] = {}
     # One read at a time bounds the memory, and leaves the other threads free.
     async with services.load_read_lock:
-        rows = await asyncio.to_thread(_read_rows, services.load_histories, list_rows, ctx.settings.tzinfo, problems)
+        rows = await asyncio.to_thread(_read_rows, services.load_histories, list_rows, ctx, problems)
     for instance, problem in problems.items():
         ctx.warn("Warning", _WARNING, f"Data of {instance} is missing: {problem}")
     if len(rows) > MAX_ROWS:
