@@ -63,6 +63,9 @@ class FilledTable:
     storage values. `outputs` are the columns as the statement sees them.
     """
 
+    #: The rows are at hand, so nothing must be awaited for them.
+    load = None
+
     def __init__(self, columns: Sequence[tuple[str, ColumnType]], *, single: bool = False) -> None:
         self.outputs = [OutputColumn(name, types.from_column_type(kind)) for name, kind in columns]
         self.columns = [(f"c{number}", kind) for number, (_, kind) in enumerate(columns, 1)]
