@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from aurora_mysql.catalog.collations.charsets import CHARSETS, NON_UTF8_CODECS, can_hold
 from aurora_mysql.core._native import PacketEncoder
 
 Value = Any
@@ -15,18 +16,23 @@ _WIDE_TYPES = (252, 245, 255)
 
 
 class CollatedText(str):
-    """A user variable's string, with the name of its collation, or of its introducer's character set."""
+    """A user variable's string, with the name of its collation."""
 
     __slots__ = ("collation",)
     collation: str
 
 
 def add_collation(value: Value, collation: str | None) -> Value:
-    """Return `value` as a user variable holds it: in utf8mb4, so that it combines with any text without a loss."""
-    if not isinstance(value, str) or collation == "utf8mb4_0900_ai_ci" or not str(collation).startswith("utf8mb4_"):
+    """Return `value` as a user variable holds it. `collation` may also be the name of a character set."""
+    if not isinstance(value, str) or collation is None or collation == "utf8mb4_0900_ai_ci":
         return value
+    if not collation.startswith("utf8mb4_"):
+        charset = collation.partition("_")[0]
+        if charset not in NON_UTF8_CODECS or not can_hold(charset, value):
+            return value
+        collation = CHARSETS[charset].default_collation if collation == charset else collation
     text = CollatedText(value)
-    text.collation = str(collation)
+    text.collation = collation
     return text
 
 

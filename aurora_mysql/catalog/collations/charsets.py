@@ -92,6 +92,14 @@ COLLATIONS: dict[str, Collation] = {
 COLLATIONS = dict(sorted(COLLATIONS.items()))
 
 
+def can_hold(charset: str, text: str) -> bool:
+    """Return True if a character set other than binary has every character of `text`."""
+    if charset in BMP_CHARSETS:
+        return max(text, default="") <= "\uffff"
+    codec = CHARSETS[charset].codec
+    return text.encode(codec, "replace").decode(codec, "replace") == text
+
+
 def get_charset(name: str) -> Charset:
     """Return the character set `name` (``utf8`` means utf8mb3).
 

@@ -112,7 +112,7 @@ def converter(
     if name == "time":
         return time_converter(column, strict, offset_zone)
     if name == "year":
-        return year_converter(column, strict, lambda: dates.get_today(zone).year)
+        return year_converter(column, strict, lambda time: (dates.get_today(zone) + time).year)
     if name in _DATETIME_FACTORIES:
         return _DATETIME_FACTORIES[name](column, strict, zone, dates)
     if is_multi_valued(column.type):
@@ -311,8 +311,8 @@ def _bit_converter(column: Column, strict: bool) -> Converter:
     return convert
 
 
-def year_converter(column: Column, strict: bool, get_year: Callable[[], int] | None) -> Converter:
-    """Return the converter for YEAR, where a TIME gives `get_year()`. With None, times and fractions are cut off."""
+def year_converter(column: Column, strict: bool, get_year: Callable[[dt.timedelta], int] | None) -> Converter:
+    """Return the converter for YEAR, where `get_year` converts a TIME. With None, times and fractions are cut off."""
     reporter = ConversionReporter(column, strict)
 
     def convert(value: Any, row: int, warn: Warn) -> Any:
@@ -322,7 +322,7 @@ def year_converter(column: Column, strict: bool, get_year: Callable[[], int] | N
         if isinstance(value, dt.date | ZeroDate):
             value = value.year
         elif isinstance(value, dt.timedelta) and get_year is not None:
-            value = get_year()
+            value = get_year(value)
         exact = clamp_number(_to_number(value, "integer", reporter, row, warn))
         number = int(exact) if get_year is None or isinstance(exact, float) else _round_number(exact)
         if text and number == 0 and len(digits := to_text(value).strip(string.whitespace)) < 4 and "0" in digits:

@@ -76,7 +76,7 @@ def _fit_double(value: float, chars: int, reporter: ConversionReporter, row: int
         is_whole = abs(value) >= 0.001 and len(whole) <= chars
         if is_whole and chars == 1:
             reporter.too_long(row, warn)
-        return whole if is_whole else f"{digit}e{int(exponent or 0)}"
+        return str(int(whole)) if is_whole else f"{digit}e{int(exponent or 0)}"
     if len(text) == chars and "e" in text and "." not in text and float(f"{value:.{chars}g}") != float(text):
         reporter.too_long(row, warn)
     return text

@@ -99,7 +99,10 @@ def list_column_names(alias: exp.Expression, query: BoundQuery) -> list[str]:
 
 def make_relation(query: BoundQuery, alias: str, names: Sequence[str], source: tree.Source) -> Relation:
     """Return the relation of a CTE, whose columns have the `names`."""
-    columns = [RelationColumn(name, c.type, computed_by=c.origin) for name, c in zip(names, query.columns, strict=True)]
+    columns = [
+        RelationColumn(name, c.type, computed_by=c.origin and replace(c.origin, nullable=c.nullable))
+        for name, c in zip(names, query.columns, strict=True)
+    ]
     for text_position, position in enumerate(query.shown_texts, len(columns)):
         columns[position].text_position = text_position
     relation = Relation(alias, "", columns, materialized=query.materialized, source=source)

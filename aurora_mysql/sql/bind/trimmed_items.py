@@ -6,6 +6,8 @@ length. The item must therefore not keep subqueries, long literals or the row fo
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundCast, BoundExpr, BoundLiteral
@@ -55,9 +57,7 @@ class ItemTrimmer:
         """Trim a column. One that a query computes becomes the operation "derived" of that query's item."""
         is_outer = self._has_null_rows or column.relation is None or column.relation.nullable
         if (origin := column.computed_by) is not None:
-            return TrimmedItem(
-                "derived", e.type, (origin.value,)
-            ), is_outer or not origin.is_complete or origin.nullable
+            return TrimmedItem("derived", e.type, (origin.value,)), is_outer or origin.nullable
         return TrimmedItem("column", e.type), is_outer or column.column is None or column.column.nullable
 
     def _trim_operation(self, e: BoundExpr) -> tuple[TrimmedItem, bool]:
@@ -77,6 +77,9 @@ class ItemTrimmer:
             item.chars = e.length
             if e.target == "year":
                 item.type = types.from_column_type(ColumnType("year"))
+        elif name == "introducer" and t.kind == "string" and isinstance(data := e.args[0].constant, bytes):
+            with suppress(UnicodeDecodeError):
+                item.chars = len(data.decode(t.byte_codec or ("ascii" if t.charset == "ascii" else "utf8")))
         elif isinstance(e, FunctionCall) and name == "extract":
             item.unit = e.keywords[0]
         return item, is_nullable(item, nullables, function is None or function.nullable)

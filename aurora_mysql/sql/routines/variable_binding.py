@@ -141,7 +141,8 @@ def _is_in_arithmetic(tokens: Sequence[str], index: int) -> bool:
     after = index + 3 if "." in tokens[index + 1 : index + 2] else index + 1
     previous = next((tokens[at] for at in range(index - 1, -1, -1) if tokens[at] != "("), "")
     following = next((tokens[at] for at in range(after, len(tokens)) if tokens[at] != ")"), "")
-    return bool({previous, following} & {"+", "-", "*"}) and not is_limit_argument(tokens, index)
+    is_operand = previous.upper() == "ROUND" or bool({previous.upper(), following.upper()} & {"+", "-", "*", "DIV"})
+    return is_operand and not is_limit_argument(tokens, index)
 
 
 def is_collation_read(statement: Statement, index: int) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from aurora_mysql.catalog.collations.charsets import CHARSETS
+from aurora_mysql.catalog.collations.charsets import CHARSETS, WIDE_CHARSETS
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.result_types import display_length
@@ -110,6 +110,8 @@ class Lengths:
         t = e.type
         if t.kind == "null":
             return 0
+        if e.operation == "name_const":
+            return self.chars(e.args[-1])
         if e.operation == "derived" and t.declared is None and t.kind == e.args[0].type.kind:
             key = e.args[0], False
             if key not in self._derived:
@@ -187,7 +189,7 @@ class Lengths:
             return max(map(self.precision, operands))
         if name in ("div", "intdiv"):
             digits = self._integer_digits(operands[0]) + _scale(operands[1])
-            return digits + scale if name == "div" else min(digits, _BIGINT_CHARS - 1)
+            return digits + scale if name == "div" else min(digits, _BIGINT_CHARS - (t.kind != "uint"))
         if name in CHOICES:
             return max(map(self._integer_digits, operands)) + scale
         if name in ("lag", "lead"):
@@ -241,11 +243,13 @@ class Lengths:
             return _DATE_STRING_CHARS
         if name == "introducer" and t.kind == "binary" and isinstance(text := self._value(operands[0]), str):
             return len(text.encode(errors="replace"))
-        if operands and (name in PASS_FIRST or name in ("cast", "collate", "introducer")):
+        if name in ("cast", "convert") and operands[0].type.kind == "binary" and t.charset in WIDE_CHARSETS:
+            return -(-self.chars(operands[0]) // WIDE_CHARSETS[str(t.charset)])
+        if operands and (name in PASS_FIRST or name in ("cast", "collate", "introducer", "implicit_cast")):
             return self._chars_in(operands[0], t)
         if name in CHOICES or name in ("lag", "lead"):
             return max(self._chars_in(one, t) for one in (operands if name in CHOICES else operands[::2]))
-        if name in ("propertyeq", "name_const"):
+        if name == "propertyeq":
             return self._chars_in(operands[-1], t)
         rule = e.length_rule
         if isinstance(rule, int) and name != "sha2":
@@ -291,6 +295,8 @@ class Lengths:
                 return 64 * max(lengths[1:3]) + 63 * (lengths[3] if len(lengths) > 3 else 1)
             case "make_set":
                 return sum(lengths[1:]) + len(lengths) - 2
+            case "replace" if not lengths[1]:  # nothing is replaced
+                return lengths[0]
             case "insert":
                 return lengths[0] + lengths[3]
             case "substr" | "substring" if len(operands) > 1:

@@ -167,4 +167,5 @@ def read_number(text: str) -> tuple[SqlType, int | float | str]:
     if text.isdigit() or int_digits + len(fraction) > types.MAX_DIGITS:
         scale = min(scale, MAX_COMPUTED_DIGITS - int_digits)
         return wide(int_digits + scale, scale), text
-    return types.decimal(int_digits + len(fraction), len(fraction)), text
+    may_carry = len(fraction) > scale and not fraction[:scale].strip("9")  # when it is rounded to `scale`
+    return types.decimal(int_digits + may_carry + scale, scale), text

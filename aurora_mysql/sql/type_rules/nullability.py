@@ -50,11 +50,13 @@ def is_nullable(e: TrimmedItem, nullables: Sequence[bool], rule: bool | Callable
     if name in _ALWAYS_PRESENT:
         return False
     if _is_strict(e):
-        # A string that is compared with a date, or chosen instead of one, may fail to convert.
+        # A string that is compared with a date may fail to convert.
         mixes_dates = any(one.type.temporal for one in operands) and any(one.type.textual for one in operands)
-        return any(nullables) or (mixes_dates and name != "case" and t.kind != "double")
+        return any(nullables) or (mixes_dates and name not in ("case", "greatest", "least") and t.kind != "double")
     if name == "unix_timestamp":
         return any(nullables) or not all(one.type.temporal for one in operands)
+    if name == "introducer" and e.chars is not None:  # its bytes are valid
+        return False
     if name == "introducer" or (name == "collate" and t.kind == "binary"):
         return nullables[0] or t.kind not in ("binary", operands[0].type.kind)
     return rule(nullables) if callable(rule) else rule

@@ -86,7 +86,7 @@ def format_temporal(value: Value, digits: int) -> Value:
     """Return a date or time as the text that a user variable holds, and any other value unchanged."""
     if not isinstance(value, dt.date | dt.timedelta | ZeroDate):
         return value
-    return str(_as_text(min(digits, 6), value))
+    return add_collation(str(_as_text(min(digits, 6), value)), "latin1_swedish_ci")
 
 
 def to_user_variables(row: Sequence[Value], columns: Sequence[ResultColumn]) -> Sequence[Value]:

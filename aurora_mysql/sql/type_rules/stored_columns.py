@@ -10,7 +10,7 @@ from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.collations import CONNECTION_COLLATION
-from aurora_mysql.sql.type_rules.lengths import CHOICES, Lengths, TrimmedItem
+from aurora_mysql.sql.type_rules.lengths import CHOICES, Lengths, TrimmedItem, get_bytes_per_char
 from aurora_mysql.sql.type_rules.result_columns import (
     INTEGER_TYPES,
     MAX_VARCHAR_CHARS,
@@ -24,6 +24,11 @@ from aurora_mysql.sql.type_rules.types import SqlType
 _MAX_INT_CHARS = 9
 _BIGINT_DIGITS = 18
 _SYSTEM_STRINGS = frozenset(("uuid", "user", "current_user", "session_user", "system_user", "charset", "collation"))
+#: Functions that have the character set of their first argument, which is binary for NULL.
+_TYPED_BY_FIRST = frozenset((
+    "trim", "ltrim", "rtrim", "substring_index", "replace", "insert", "lpad", "rpad", "left", "right", "substr",
+    "upper", "lower", "reverse", "repeat", "soundex",
+))  # fmt: skip
 _ZERO_VALUES = {
     "date": "0000-00-00", "time": "00:00:00", "datetime": "0000-00-00 00:00:00", "timestamp": "0000-00-00 00:00:00",
     "char": "", "varchar": "", "binary": "", "varbinary": "",
@@ -40,6 +45,8 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
         return _choose_integer_type(e, t, is_view=is_view)
     if e.operation == "union" and t.kind == "string" and t.declared is not None and t.declared.name == "text":
         return _choose_string_type(e, t, connection)  # MySQL takes its bytes for characters.
+    if t.declared is not None and t.declared.name in ("varchar", "varbinary") and _exceeds_row(t):
+        return _choose_string_type(e, t, connection)  # a stored function may return one
     if (kept := t.declared or _find_common_type(e, t)) is not None:
         return kept
     if t.kind in ("string", "binary"):
@@ -52,13 +59,19 @@ def choose_column_type(e: TrimmedItem, t: SqlType, connection: str, *, is_view: 
     return types.result_type(t)
 
 
+def _exceeds_row(t: SqlType) -> bool:
+    return Lengths().chars(TrimmedItem("column", t)) * get_bytes_per_char(t) > TEXT_BYTES["text"]
+
+
 def _find_variable_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnType | None:
-    """Return the type for a user variable or a program's variable, unless the rules for expressions apply."""
+    """Return the type for a user, system or program variable, unless the rules for expressions apply."""
     if e.operation == "of_column" and (declared := t.declared) is not None:
         if declared.name in INTEGER_TYPES:
             return ColumnType("bigint" if declared.name in ("int", "bigint") else "int", unsigned=declared.unsigned)
         is_string = t.kind in ("string", "binary") and not t.is_geometry
         return _choose_string_type(TrimmedItem("column", t), t, connection) if is_string else declared
+    if e.operation == "sessionparameter" and t.kind == "double" and t.scale:
+        return ColumnType("double", 22, t.scale)
     operations = {one.operation for one in (e.args if e.operation == "union" else (e,))}
     if not operations & {"parameter", "unset_variable"}:
         return None
@@ -101,7 +114,7 @@ def _choose_integer_type(e: TrimmedItem, t: SqlType, *, is_view: bool) -> Column
     bigint = ColumnType("bigint", unsigned=t.kind == "uint" or name in RANKINGS)
     if sources and all(source.name == "year" for source in sources):
         return sources[0]
-    if name == "union" or (name == "ifnull" and sources):
+    if name == "union" or (name == "ifnull" and (sources or not is_view)):
         return (t.declared if sources else None) or _merge_integer_types(sources or ()) or bigint
     if t.declared is not None and name != "subquery":
         return t.declared
@@ -130,7 +143,7 @@ def _choose_string_type(e: TrimmedItem, t: SqlType, connection: str) -> ColumnTy
     if e.operation in CHOICES - {"union"} and any(source.name in TEXT_BYTES for source in find_sources(e) or ()):
         chars = types.UNBOUNDED_CHARS
     result, base, width = ColumnType("varbinary"), "blob", 1
-    if t.kind == "string":
+    if t.kind == "string" and not (e.operation in _TYPED_BY_FIRST and e.args[0].type.kind == "null"):
         collation = t.collation or _choose_collation(e, t, connection)
         charset = collation.partition("_")[0]
         result = ColumnType("varchar", charset=charset, collation=collation)

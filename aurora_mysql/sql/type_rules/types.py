@@ -212,7 +212,7 @@ def decimal_digits(t: SqlType) -> tuple[int, int]:
 
 
 #: Every number with this many digits fits a BIGINT.
-_SIGNED_DIGITS = 18
+SIGNED_DIGITS = 18
 
 
 def unify(types: list[SqlType]) -> SqlType:
@@ -243,10 +243,12 @@ def unify(types: list[SqlType]) -> SqlType:
         if all(t.declared == first.declared for t in non_null):
             return first
         return replace(first, declared=None)
+    if "float" in kinds and all(map(_fits_float, non_null)):
+        return SqlType("float")
     if kinds <= NUMERIC:
         if kinds & {"double", "float"}:
             return _unify_doubles(non_null)
-        exceeds_signed = any(t.kind == "uint" and decimal_digits(t)[0] > _SIGNED_DIGITS for t in non_null)
+        exceeds_signed = any(t.kind == "uint" and decimal_digits(t)[0] > SIGNED_DIGITS for t in non_null)
         if kinds & {"decimal", "wide"} or ("int" in kinds and exceeds_signed):
             return _unify_decimals(non_null)
         return INT if "int" in kinds else UINT
@@ -255,6 +257,11 @@ def unify(types: list[SqlType]) -> SqlType:
     if "binary" in kinds:
         return BINARY
     return _unify_strings([t for t in map(text_if_json, non_null) if t.kind == "string"])
+
+
+def _fits_float(t: SqlType) -> bool:
+    """Return True for a plain FLOAT, and for the integer columns whose every value a FLOAT shows exactly."""
+    return t == SqlType("float") or (t.declared is not None and t.declared.name in ("tinyint", "smallint", "year"))
 
 
 def text_if_json(t: SqlType) -> SqlType:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, ZeroDate
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
 from aurora_mysql.sql.bind.operations.branches import bind_coalesce, unify_branches
+from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
 from aurora_mysql.sql.bind.row_forms.conversions import convert, to_datetime, to_text
@@ -58,19 +59,23 @@ def _build_nullif(context: BindContext, e: FunctionCall) -> Expr:
 
 
 @binds_call("greatest", "least")
-def _bind_extreme(binder: Binder, e: FunctionCall) -> None:
+def _bind_extreme(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     """The keyword is the type in which the arguments are compared. There is none if one of them is NULL."""
     kinds = {arg.type.kind for arg in e.args}
     if "null" in kinds:
         e.type = types.unify([arg.type for arg in e.args]).without_declaration()
-        return
+        return None
+    if "binary" in kinds and not kinds.isdisjoint(("date", "datetime")):  # the bytes are read as a date's text
+        args = [cast_implicitly(binder, arg, types.STRING) if arg.type.kind == "binary" else arg for arg in e.args]
+        return cast_implicitly(binder, binder.bind_builtin(e.operation, args), types.BINARY)
     t = unify_branches(binder.context, e.args)
     e.type, e.keywords = types.INT if t.kind == "bool" else t.without_declaration(), (t,)
     e.is_date_string = t.kind == "string" and not kinds.isdisjoint(("date", "datetime"))
+    return None
 
 
 def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
-    """Compare dates with values that may be dates. If one is invalid, GREATEST ignores it and LEAST compares texts."""
+    """Compare dates with values that may be dates. GREATEST ignores an invalid or zero one; LEAST compares texts."""
     is_least, count, collation = e.operation == "least", len(e.args), e.type.collation or CONNECTION_COLLATION
     has_time = any(arg.type.kind == "datetime" for arg in e.args)
     lengths = [0 if arg.type.kind == "string" and arg.is_literal else measure_datetime_type(arg.type) for arg in e.args]
@@ -79,7 +84,7 @@ def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
         texts, dates = values[:count], [date for date in values[count:] if date is not None]
         if len(dates) < count and not is_stored:
             raise tree.RestartInDuckDB  # a query's number of warnings must not depend on its executor
-        if is_least and len(dates) < count:
+        if is_least and (len(dates) < count or any(date in (ZERO_DATE, ZERO_DATETIME) for date in dates)):
             return find_udf("my_least")(collation, *texts)
         date = min(dates) if is_least else max(dates)
         text = date.text(6) if isinstance(date, ZeroDate) else datetime_text(date, 6)

@@ -10,6 +10,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.collations.charsets import can_hold
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.converters import converter
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -28,7 +29,7 @@ from aurora_mysql.sql.bind.functions.calls import (
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.casts import apply_cast, cast_to_decimal
-from aurora_mysql.sql.bind.row_forms.conversions import call_udf, cast, to_document, to_json, to_text, udf
+from aurora_mysql.sql.bind.row_forms.conversions import call_udf, cast, compute, to_document, to_json, to_text, udf
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -164,6 +165,10 @@ def _raise(errno: int, sqlstate: str, message: str, _: Run) -> None:
     raise MySQLError(errno, sqlstate, message)
 
 
+def _keep_encodable(charset: str, text: str) -> str | None:
+    return text if can_hold(charset, text) else None
+
+
 def _convert_member(context: BindContext, returning: BoundCast | None, member: Expr) -> Expr:
     """Return the value of JSON_VALUE, or NULL if ON ERROR applies."""
     if returning is None or returning.target == "json":
@@ -171,6 +176,8 @@ def _convert_member(context: BindContext, returning: BoundCast | None, member: E
     t, target, digits = returning.type, returning.target, count_whole_digits(returning)
     if t.textual:
         text = _unquote(member)
+        if target == "string" and returning.charset not in (None, "utf8mb4"):
+            text = compute(text.type, partial(_keep_encodable, str(returning.charset)), text)
         if returning.length is None:
             return apply_cast(context, returning, text)
         length = call(types.INT, {"string": "length" if target == "binary" else "char_length"}, text)

@@ -14,6 +14,7 @@ from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import normalize_names
 from aurora_mysql.sql.bind.names import find_owner, position_of
 from aurora_mysql.sql.bind.operations.casts import bind_cast_to
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits
 from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
@@ -132,6 +133,8 @@ def bind_aggregate_call(binder: Binder, node: exp.Expression, scope: Scope) -> B
     args = [binder.bind(argument, scope) for argument in arguments]
     if name in ("min", "max") and args[0].type.conflict:
         check_mix(settings, args * 2, name)
+    if name.startswith("bit_"):
+        args = [prepare_bits(binder, args[0])]
     t = derive_aggregate_type(settings, name, args[0])
     return BoundAggregate(name, t, args, block=scope.block, is_distinct=is_distinct)
 

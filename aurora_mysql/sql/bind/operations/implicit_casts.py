@@ -23,12 +23,16 @@ ANY_DATETIME = SqlType("datetime", scale=6, zero=2)
 
 
 def cast_implicitly(binder: Binder, e: BoundExpr, t: SqlType) -> BoundExpr:
-    """Convert to a date, a DOUBLE or the value's own type as a number. Unlike CAST, this keeps zero dates."""
+    """Convert to a date, a string, a DOUBLE, a BIGINT or the value's numeric type. Unlike CAST, keep zero dates."""
     return binder.add_row_form(BoundExpr("implicit_cast", t, (e,)), _make_cast)
 
 
 def _make_cast(_: BindContext, e: BoundExpr) -> Expr:
     (value,), t = e.values, e.type
+    if t.textual:
+        return conversions.convert(value, t)
+    if t.kind == "int" and value.type.kind in ("decimal", "wide"):
+        return conversions.to_int(value)
     if t.kind not in _DATES:
         return conversions.to_double(value) if t.kind == "double" else conversions.to_number(value)
     moment = conversions.to_datetime(value)
@@ -49,6 +53,14 @@ def prepare_number(binder: Binder, e: BoundExpr) -> BoundExpr:
         return e
     numbers = [arg if arg.type.numeric else cast_implicitly(binder, arg, derive_number_type(arg)) for arg in e.args]
     return binder.bind_builtin(e.operation, numbers)
+
+
+def prepare_bits(binder: Binder, e: BoundExpr) -> BoundExpr:
+    """Return an operand of a bit operation, where a signed DECIMAL is limited to the range of a signed BIGINT."""
+    t = e.type
+    if t.kind not in ("decimal", "wide") or (t.declared is not None and t.declared.unsigned):
+        return e
+    return cast_implicitly(binder, e, types.INT) if types.decimal_digits(t)[0] > types.SIGNED_DIGITS else e
 
 
 def prepare_operand(binder: Binder, e: BoundExpr) -> BoundExpr:

@@ -10,7 +10,7 @@ from sqlglot import exp
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
-from aurora_mysql.sql.bind.operations.implicit_casts import prepare_number, prepare_operand
+from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits, prepare_number, prepare_operand
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import wide_decimals
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -245,9 +245,8 @@ def _make_negation(_: BindContext, e: BoundExpr) -> Expr:
 
 @binds(exp.BitwiseAnd, exp.BitwiseOr, exp.BitwiseXor, exp.BitwiseLeftShift, exp.BitwiseRightShift, exp.BitwiseNot)
 def _bind_bit_operator(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
-    args = [
-        prepare_number(binder, binder.bind(side, scope)) for side in (node.this, node.expression) if side is not None
-    ]
+    sides = (binder.bind(side, scope) for side in (node.this, node.expression) if side is not None)
+    args = [prepare_bits(binder, prepare_number(binder, side)) for side in sides]
     t = derive_bits_type(args[:1] if node.key in _SHIFTS else args)
     return binder.add_row_form(BoundExpr(node.key, t, args), _make_bit_operation)
 

@@ -25,7 +25,8 @@ from aurora_mysql.sql.bound_tree.operators import ChangingNumber
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_values import SessionSource
-from aurora_mysql.sql.result import Value, add_collation, drop_collation
+from aurora_mysql.sql.functions.aggregates import call_name
+from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.literals import format_variable, value_type
 from aurora_mysql.sql.type_rules.numbers import wide
@@ -35,6 +36,9 @@ from aurora_mysql.sql.udf.numeric import leading_number
 
 #: The digits before the point of a DECIMAL user variable whose value is not known yet.
 _VARIABLE_DIGITS = 20
+_SECONDS = types.fixed_double(6)
+#: Functions that show a string's character set or bytes, and don't pass the string on.
+_READS_CHARSET = frozenset(("charset", "collation", "hex", "length", "octet_length", "bit_length"))
 
 
 def bind_session_value(
@@ -76,6 +80,8 @@ def _bind_system_variable(binder: Binder, node: exp.SessionParameter, _: Scope) 
     variables, name = binder.context.plan_ctx.services.variables, node.name.lower()
     level = None if node.args.get("kind") is None else str(node.args["kind"]).lower().replace("local", "session")
     value = variables.get(name, binder.context.plan_ctx.ctx, level)
+    if name == "timestamp":
+        return bind_session_value(node.key, lambda ctx, tx: _to_double(variables.get(name, ctx, level)), _SECONDS)
     if value is None or not variables.has_stable_type(name):
         binder.context.cacheable = False
     return _bind_variable(binder, node.key, value, lambda ctx, tx: variables.get(name, ctx, level))
@@ -91,6 +97,8 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundE
         if value is None:
             operation = node.key if name in plan_ctx.ctx.user_variables else "unset_variable"
             return replace(bind_constant(types.NULL, None), operation=operation)
+        if isinstance(value, CollatedText) and value_type(value).byte_codec and not _stands_alone(node):
+            value = str(value)  # as utf8mb4, it combines with any text without a loss
         return _bind_variable(binder, node.key, value, lambda ctx, tx: drop_collation(ctx.user_variables.get(name)))
     t = value_type(value)
     text_type = t if t.kind == "binary" else types.STRING
@@ -101,6 +109,14 @@ def _bind_user_variable(binder: Binder, node: exp.Parameter, _: Scope) -> BoundE
         )
     e.row_form = _make_read(name, e.type, is_stateful=binder.state is not None and name in binder.state.variables)
     return e
+
+
+def _stands_alone(node: exp.Parameter) -> bool:
+    """Return True if the variable's value can't be combined with another string."""
+    user = node.parent.parent if isinstance(node.parent, exp.Alias) else node.parent
+    if isinstance(user, exp.Select):
+        return user.parent is None
+    return user is not None and call_name(user) in _READS_CHARSET
 
 
 @binds(exp.Placeholder)

@@ -86,7 +86,8 @@ def _integer(name: str, variable: Variable, value: Value, warn: Warn) -> Value:
             return 0
         if value > _MAX_TIMESTAMP_S:
             raise mysql_error(1231, name, value)
-        return value if isinstance(value, int) else float(value)
+        # The fraction is rounded to microseconds, but never up to the next second.
+        return value if isinstance(value, int) else int(value) + min(round(float(value % 1), 6), 0.999999)
     if isinstance(value, bool) or not isinstance(value, int):
         raise mysql_error(1232, name)
     bounded = min(max(value, variable.low), variable.high)

@@ -88,6 +88,7 @@ def known_locale(name: str, session: int) -> str:
     joins=slice(1, None),
     bytewise=slice(1, None),
     handles_null=True,
+    nullable=any,
 )
 def make_set(bits: int | None, *members: str | None) -> str | None:
     if bits is None:

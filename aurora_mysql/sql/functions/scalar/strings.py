@@ -215,4 +215,11 @@ def _char(*codes: int | None) -> bytes:
 special("char", syntax={exp.Chr: ("expressions",)}, max_length=unbounded_length)
 
 
-declare("quote", arity=1, returns=SAME_STRING, max_length=lambda lengths, counts: 4 * lengths[0])
+declare(
+    "quote",
+    arity=1,
+    rest=(STRING,),
+    bytewise=FIRST,
+    returns=SAME_STRING,
+    max_length=lambda lengths, counts: 4 * lengths[0],
+)

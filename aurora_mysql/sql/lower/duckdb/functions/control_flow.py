@@ -6,7 +6,7 @@ from aurora_mysql.sql.functions.scalar.control_flow import measure_datetime_lite
 from aurora_mysql.sql.lower.duckdb import zero_dates
 from aurora_mysql.sql.lower.duckdb.branches import convert_branches
 from aurora_mysql.sql.lower.duckdb.builder import Builder
-from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string
+from aurora_mysql.sql.lower.duckdb.expression import TypedSql, as_datetime, as_number, as_string, zero_literal
 from aurora_mysql.sql.lower.duckdb.functions.calls import SqlCall, lowers_call
 from aurora_mysql.sql.lower.duckdb.operators import compare, convert_literal
 from aurora_mysql.sql.type_rules import types
@@ -55,7 +55,7 @@ def _choose_date(name: str, dates: list[str], kind: str) -> str:
 def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
     """Compare dates with values that may be dates, and format the result.
 
-    A value that is not a date sorts before every date. If such a value wins, the arguments are compared `as_strings`.
+    A value that is not a date sorts before every date. If it or the zero date wins, `as_strings` decides.
     """
     name, args = call.name, call.args
     dates = [arg.type for arg in args if arg.type.kind in ("date", "datetime")]
@@ -74,7 +74,9 @@ def _extreme_date_sql(call: SqlCall, as_strings: str) -> str:
     else:
         lengths = ", ".join(_write_datetime_length(call.builder, arg) for arg in args)
         result = f"left({as_string(TypedSql(extreme, SqlType('datetime', scale=6, zero=zero)))}, greatest({lengths}))"
-    return result if name == "greatest" else f"CASE WHEN {extreme} = {invalid} THEN {as_strings} ELSE {result} END"
+    if name == "greatest":
+        return result
+    return f"CASE WHEN {extreme} IN ({invalid}, {zero_literal('datetime')}) THEN {as_strings} ELSE {result} END"
 
 
 def _write_datetime_length(builder: Builder, arg: TypedSql) -> str:

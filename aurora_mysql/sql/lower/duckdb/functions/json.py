@@ -81,7 +81,7 @@ def _lower_json_value_with_clauses(call: SqlCall) -> str:
         is_invalid = "FALSE" if returning.length is None else f"octet_length({result}) > {returning.length}"
     elif t.textual:
         result = convert(string)
-        is_invalid = f"length({as_string(TypedSql(result, t))}) < length({string.sql})"
+        is_invalid = f"encode({as_string(TypedSql(result, t))}) <> encode({string.sql})"
     else:
         text = TypedSql(evaluate_once(member, partial(_returned_sql, returning)), types.STRING)
         result = f"CAST({text.sql} AS {types.duckdb_type(t)})" if t.integral else convert(text)
