@@ -21,7 +21,6 @@ _AMBIGUOUS = re.compile(r'["\\]|/\*[!+M]')
 _FUNCTIONS = frozenset(("VERSION", "DATABASE", "SCHEMA", "CONCAT", "REPLACE", "IF", "IFNULL", "COALESCE", "CONVERT_TZ"))
 _KEYWORDS = frozenset(("AS", "IS", "NOT", "NULL", "TRUE", "FALSE", "LIMIT"))
 _SESSION_SCOPES = ("SESSION", "LOCAL")
-_CHARSET_WORDS = ("NAMES", "CHARSET", "CHARACTER")
 _TRANSACTION_VARIABLES = ("transaction_isolation", "transaction_read_only")
 #: Stands among the names for the modes of only the next transaction.
 NEXT_TRANSACTION = "next transaction"
@@ -64,8 +63,10 @@ def _read_set(tokens: Sequence[Token]) -> Iterator[str]:
 
 
 def _read_assignment(tokens: Sequence[Token]) -> Iterator[str]:
-    if tokens and tokens[0].upper in _CHARSET_WORDS:
+    if tokens and tokens[0].upper == "NAMES":
         return  # its grammar has only names
+    if tokens and tokens[0].upper in ("CHARSET", "CHARACTER"):
+        raise _OtherStatementError  # it depends on the database's collation
     if tokens and tokens[0].upper in _SESSION_SCOPES:
         tokens = tokens[1:]
     if len(tokens) < 3 or tokens[0].kind not in ("word", "sysvar") or tokens[1].text not in ("=", ":="):

@@ -44,7 +44,7 @@ _CHARACTERISTICS = ("transaction_isolation", "transaction_read_only")
 
 @dataclass(frozen=True, slots=True)
 class _Assignment:
-    """One assignment. `kind` is user, names, next (transaction), session, global, persist or persist_only.
+    """One assignment. `kind` is user, names, charset, next (transaction), session, global, persist or persist_only.
 
     The value is a bare `word` (None for DEFAULT), the parameter at `param_index`, or the expression `text`.
     """
@@ -105,7 +105,7 @@ class SetPlan:
     def _check(self, ctx: SessionContext, setting: _Assignment, value: Any) -> Any:
         if setting.kind == "user":
             return value
-        if setting.kind == "names":
+        if setting.kind in ("names", "charset"):
             return _resolve_names(setting.name, value)
         if self._sets_purged(setting):
             return "" if value is None else to_text(value)
@@ -148,6 +148,8 @@ class SetPlan:
             ctx.user_variables[setting.name] = value
         elif setting.kind == "names":
             ctx.set_names(*_resolve_names(setting.name, value))
+        elif setting.kind == "charset":
+            self._set_charset(ctx, *_resolve_names(setting.name, value), has_collation=bool(setting.name))
         elif setting.kind == "next" and is_in_transaction(ctx):  # MySQL refuses this, but programs here rely on it
             variables.set(setting.name, value, ctx, "session")
         elif setting.kind == "next" and setting.name == "transaction_isolation":
@@ -156,6 +158,13 @@ class SetPlan:
             ctx.next_read_only = variables.validate(setting.name, value, ctx, "session")
         elif setting.kind != "persist_only":
             variables.set(setting.name, value, ctx, "session" if setting.kind == "session" else "global")
+
+    def _set_charset(self, ctx: SessionContext, charset: str, collation: str, *, has_collation: bool) -> None:
+        """Run SET CHARACTER SET. The connection takes the database's collation, unless that could lose characters."""
+        ctx.set_names(charset, collation)
+        own = get_collation(str(self._services.variables.get("collation_database", ctx)))
+        if own.charset in (charset, "utf8mb4") and not has_collation:
+            ctx.set_variables({"character_set_connection": own.charset, "collation_connection": own.name})
 
 
 class DoPlan:
@@ -226,11 +235,12 @@ def _parse_assignment(cur: TokenCursor, plan_ctx: PlanContext, default_scope: st
         scope, _, name = str(token.value).rpartition(".")
         scope = scope or ("next" if name.lower() in _CHARACTERISTICS else "session")
         return _parse_system_assignment(cur, plan_ctx, scope, name)
-    if cur.accept_any("NAMES", "CHARSET"):
-        return _parse_names(cur)
-    if cur.accept_word("CHARACTER"):
-        cur.expect_word("SET")
-        return _parse_names(cur)
+    if cur.accept_word("NAMES"):
+        return _parse_names(cur, "names")
+    if word := cur.accept_any("CHARSET", "CHARACTER"):
+        if word == "CHARACTER":
+            cur.expect_word("SET")
+        return _parse_names(cur, "charset")
     return _parse_system_assignment(cur, plan_ctx, default_scope, cur.expect_ident())
 
 
@@ -249,13 +259,13 @@ def _parse_system_assignment(cur: TokenCursor, plan_ctx: PlanContext, scope: str
     return scope, name.lower(), _parse_expression(cur)
 
 
-def _parse_names(cur: TokenCursor) -> tuple[str, str, str]:
+def _parse_names(cur: TokenCursor, kind: str) -> tuple[str, str, str]:
     quoted = cur.accept_string()
     charset = "'" + quoted.replace("'", "''") + "'" if quoted else _charset_word(cur)
     collation = ""
     if cur.accept_word("COLLATE"):
         collation = cur.accept_string() or _charset_word(cur)
-    return "names", collation.lower(), charset
+    return kind, collation.lower(), charset
 
 
 def _charset_word(cur: TokenCursor) -> str:
