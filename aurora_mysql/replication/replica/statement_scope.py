@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from aurora_mysql.catalog.model import Catalog
+from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.replication.replica.filters import includes_accounts, includes_table
 from aurora_mysql.replication.replica.messages import STATEMENT_FORMAT, TableName
@@ -97,7 +98,7 @@ class StatementScope:
         if verb == "CREATE":
             self._skip_to("ON")
             return self._select_for((database, self._read_name()[1]))
-        trigger = self._catalog.triggers.get((database, name))
+        trigger = find_trigger(self._catalog.triggers, database, name)
         return [] if trigger is None else self._select_for((database, trigger.table))
 
     def _select_drop(self, start: str) -> list[str]:

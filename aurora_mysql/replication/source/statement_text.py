@@ -96,7 +96,8 @@ def _generate_statements(
         is_derived = has_rows or not {"SELECT", "LIKE", "TABLE"}.isdisjoint(words[2:])
         if is_derived or ctx.get_variable("sql_generate_invisible_primary_key"):
             tables = [table for table in delta.tables.values() if table is not None]
-            return [(table.database, create_table_text(table, ctx.settings.tzinfo)) for table in tables]
+            zone = ctx.settings.tzinfo
+            return [(table.database, create_table_text(table, zone, for_mariadb=True)) for table in tables]
     return None
 
 

@@ -13,7 +13,13 @@ from aurora_mysql.sql.parse.ddl.pipes import pipes_to_concat
 from aurora_mysql.sql.parse.grammar.operators import NUMERIC_OPERATORS
 from aurora_mysql.sql.parse.tokens.digest import KEYWORDS
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
-from aurora_mysql.sql.parse.tokens.statement import PARAMETERIZED_STATEMENTS, Statement, names_program, split
+from aurora_mysql.sql.parse.tokens.statement import (
+    PARAMETERIZED_STATEMENTS,
+    Statement,
+    is_program_creation,
+    names_program,
+    split,
+)
 
 #: The stand-in for ``||`` as concatenation. The tokenizer never produces this token from client text.
 CONCATENATION = "&>"
@@ -46,6 +52,17 @@ def split_in_mode(sql: str, mode: SqlMode) -> list[Statement]:
     """
     if not mode.value & _SYNTAX_BITS:
         return split(sql)
+    statements = _split_and_rewrite(sql, mode)
+    if any(map(is_program_creation, statements)):
+        backslash = SqlMode.NO_BACKSLASH_ESCAPES not in mode
+        originals = split(sql, ansi_quotes=SqlMode.ANSI_QUOTES in mode, backslash=backslash)
+        for statement, original in zip(statements, originals, strict=False):
+            if is_program_creation(statement):
+                statement.written = original.written or original.text
+    return statements
+
+
+def _split_and_rewrite(sql: str, mode: SqlMode) -> list[Statement]:
     if SqlMode.ANSI_QUOTES in mode and '"' in sql:
         sql = ansi_to_backticks(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)
     statements = split(sql, backslash=SqlMode.NO_BACKSLASH_ESCAPES not in mode)

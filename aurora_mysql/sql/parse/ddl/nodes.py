@@ -56,7 +56,7 @@ class ColumnSpec:
 
     def declares_collation(self, table_collation: str) -> bool:
         """Ignore a COLLATE that only repeats the table's, as dumps have, so that a reloaded dump stays the same."""
-        has_clause = self.charset or self.binary_collation or self.collation not in (None, table_collation)
+        has_clause = self.charset or (not self.binary_collation and self.collation not in (None, table_collation))
         return bool(has_clause) and not self.inherits_collation
 
 
@@ -74,6 +74,8 @@ class KeySpec:
     comment: str = ""
     visible: bool = True
     parser: str = ""
+    #: The word after USING, or ''.
+    index_type: str = ""
 
 
 @dataclass

@@ -91,13 +91,12 @@ def parse_key_or_constraint(cur: TokenCursor) -> KeySpec | ForeignKeySpec | Chec
 
 def _parse_key(cur: TokenCursor, kind: str, constraint: str) -> KeySpec:
     name = constraint if cur.peek_op("(") or cur.peek_word("USING") else cur.expect_ident()
-    _skip_index_type(cur)
-    return parse_key_parts(cur, kind, name)
+    return parse_key_parts(cur, kind, name, parse_index_type(cur))
 
 
-def _skip_index_type(cur: TokenCursor) -> None:
-    if cur.accept_any("USING", "TYPE"):
-        cur.expect_any("BTREE", "HASH", "RTREE")
+def parse_index_type(cur: TokenCursor) -> str:
+    """Parse an optional USING clause. Return '' if it is absent."""
+    return cur.expect_any("BTREE", "HASH", "RTREE") if cur.accept_any("USING", "TYPE") else ""
 
 
 def _parse_key_part(cur: TokenCursor) -> tuple[str, int | None, bool]:
@@ -109,12 +108,12 @@ def _parse_key_part(cur: TokenCursor) -> tuple[str, int | None, bool]:
     return column, length, cur.accept_any("ASC", "DESC") == "DESC"
 
 
-def parse_key_parts(cur: TokenCursor, kind: str, name: str) -> KeySpec:
+def parse_key_parts(cur: TokenCursor, kind: str, name: str, index_type: str = "") -> KeySpec:
     """Parse ``(col [(n)] | (expr) [ASC|DESC], ...) options``."""
-    key = KeySpec(kind, name, parse_enclosed_list(cur, lambda: _parse_key_part(cur)))
+    key = KeySpec(kind, name, parse_enclosed_list(cur, lambda: _parse_key_part(cur)), index_type=index_type)
     while True:
         if cur.peek_any("USING", "TYPE"):
-            _skip_index_type(cur)
+            key.index_type = parse_index_type(cur)
         elif cur.accept_word("COMMENT"):
             key.comment = cur.expect_string()
         elif cur.accept_word("KEY_BLOCK_SIZE"):

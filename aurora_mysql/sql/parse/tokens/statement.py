@@ -30,6 +30,10 @@ SERVER_VERSION = 80_099
 _PLAIN_TOKEN = re.compile(r"`[^`]*+`(?!`)|[,()=]|\.(?!\d)|[A-Za-z_][A-Za-z0-9_]*+(?![$']|[^\x00-\x7f])")
 _PLAIN_RUN = re.compile(rf"(?:(?:{_PLAIN_TOKEN.pattern})\s*+){{1,500}}")
 
+#: Two characters without a space, and those among them that could be parts of one token.
+_ADJACENT = re.compile(r"\S\S")
+_MERGING = re.compile(r"""[\w$@.'"`]{2}|[-+*/<=>!|&:]{2}""")
+
 _ODBC_ESCAPE = re.compile(r"\{\s*([A-Za-z]+)\b")
 #: The replacements for the start and end of ODBC escapes like ``{d '2024-01-31'}``. Other escapes become parentheses.
 _ODBC_REPLACEMENTS = {"d": ("DATE", ""), "t": ("TIME", ""), "ts": ("TIMESTAMP", ""), "oj": ("", "")}
@@ -82,6 +86,7 @@ class Statement:
         rows: the cells of all rows of such an INSERT.
         units: the items, branches or bound rows that the event loop runs with the sample's plan.
         hints: the text of each optimizer hint comment, with the index of the token that follows it.
+        written: the text of a stored program's definition as MySQL keeps it, or '' if that is `text`.
     """
 
     text: str
@@ -98,6 +103,7 @@ class Statement:
     units: Units | None = field(default=None, kw_only=True)
     hints: tuple[tuple[int, str], ...] = ()
     numeric_placeholders: frozenset[int] = frozenset()
+    written: str = field(default="", kw_only=True)
 
     @property
     def length(self) -> int:
@@ -141,6 +147,8 @@ def split(
             raise syntax_error(sql, end)
         if current.tokens:
             current.text = (_apply_edits(sql, begin, end, edits) if edits else sql[begin:end]).strip()
+            if edits and is_program_creation(current):
+                current.written = _remove_version_markers(sql, begin, end, edits).strip()
             statements.append(current)
         edits.clear()
         current, begin = Statement(""), end + 1
@@ -277,6 +285,10 @@ def names_program(tokens: list[str]) -> bool:
     return next((word for word in map(str.upper, tokens[1:14]) if word in _OBJECTS), "") in _PROGRAMS
 
 
+def is_program_creation(statement: Statement) -> bool:
+    return statement.type == "CREATE" and names_program(statement.tokens)
+
+
 def _is_inside_program(tokens: list[str]) -> bool:
     """Return True if a semicolon after `tokens` is inside the body of a stored program, and so does not end it."""
     if not names_program(tokens):
@@ -320,6 +332,21 @@ def _apply_edits(sql: str, begin: int, end: int, spans: list[tuple[int, int, str
     for first, last, replacement in spans:
         parts += [sql[begin:first], replacement]
         begin = last
+    return "".join((*parts, sql[begin:end]))
+
+
+def _remove_version_markers(sql: str, begin: int, end: int, spans: list[tuple[int, int, str]]) -> str:
+    """Apply `spans` like :func:`_apply_edits`, but leave at most one space for the marker of a version comment."""
+    parts, before = [], " "
+    for first, last, replacement in spans:
+        parts.append(sql[begin:first])
+        before, begin = parts[-1][-1:] or before, last
+        if sql.startswith(("/*!", "*/"), first):
+            # MySQL adds a space only at the end of a comment, even if the tokens around its start then merge.
+            needs_space = _ADJACENT if sql[first] == "*" else _MERGING
+            replacement = " " if needs_space.fullmatch(before + sql[last : last + 1]) else ""
+        parts.append(replacement)
+        before = replacement[-1:] or before
     return "".join((*parts, sql[begin:end]))
 
 

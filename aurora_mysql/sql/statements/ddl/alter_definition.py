@@ -25,7 +25,7 @@ from aurora_mysql.sql.statements.ddl.alter_validation import (
     refuse_foreign_key_changes,
     refuse_lost_indexes,
 )
-from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_column_options
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_column_options, keep_index_types
 from aurora_mysql.sql.statements.ddl.create import add_checks, filter_stored_options, resolve_engine
 from aurora_mysql.sql.statements.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
 from aurora_mysql.sql.statements.ddl.spatial_indexes import refuse_srid_change
@@ -66,6 +66,8 @@ def alter_definition(
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
     altered.table = keep_column_options(table, altered, spec)
+    added_keys = {name: later[position].key for position, name in added_indexes.items()}
+    altered.table = keep_index_types(table, altered.table, spec, added_keys)
     return altered
 
 

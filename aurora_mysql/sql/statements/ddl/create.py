@@ -11,6 +11,7 @@ from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.declared_collations import with_declared_collations
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
 from aurora_mysql.catalog.histograms import with_histograms
+from aurora_mysql.catalog.index_types import with_declared_types
 from aurora_mysql.catalog.model import Catalog, Database, Table
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.errors import mysql_error
@@ -66,6 +67,9 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
     )
     table = with_declared_collations(
         table, {c.name.lower() for c in spec.columns if c.declares_collation(table.collation)}
+    )
+    table = with_declared_types(
+        table, {index.name.lower() for key, index in zip(keys, indexes, strict=True) if key.index_type == "BTREE"}
     )
     table = with_current_keys(finish_table(table))
     table = add_checks(table, [c for column in spec.columns for c in column.checks] + spec.checks, catalog)

@@ -44,9 +44,19 @@ def _relax(
             declared = replace(declared, charset=charset, collation=None if column.binary_collation else collation)
         types[column.name.lower()] = declared
         _relax_column(run, column, declared)
+        column.comment = _shorten_comment(run, column.comment, f"field '{column.name}'", 1629, 1024)
+    if "COMMENT" in spec.options:
+        spec.options["COMMENT"] = _shorten_comment(run, spec.options["COMMENT"], f"table '{spec.name}'", 1628, 2048)
     for key in keys:
+        key.comment = _shorten_comment(run, key.comment, f"index '{key.name}'", 1688, 1024)
         if key.kind == "KEY":  # a shorter unique key would reject other rows
             _shorten_key(run, key, types)
+
+
+def _shorten_comment(run: DdlRun, comment: str, owner: str, errno: int, max_chars: int) -> str:
+    if len(comment) > max_chars:
+        run.ctx.warn("Warning", errno, f"Comment for {owner} is too long (max = {max_chars})")
+    return comment[:max_chars]
 
 
 def _get_char_bytes(declared: ColumnType) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -176,9 +175,8 @@ def raise_or_note(run: DdlRun, errno: int, *args: object, lenient: bool) -> Ok:
     return ok_with_note(run, errno, *args)
 
 
-def capture_creation(run: DdlRun, definer: str, database: str) -> Creation:
+def capture_creation(run: DdlRun, definer: str, database: str, now_us: int) -> Creation:
     """Capture the session settings that are stored with a new program."""
-    now_us = time.time_ns() // 1000
     return Creation(
         definer,
         str(run.ctx.settings.sql_mode),

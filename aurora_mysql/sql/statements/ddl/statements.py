@@ -13,7 +13,7 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec, parse_algorithm_or_lock, parse_alter_table
 from aurora_mysql.sql.parse.ddl.columns import parse_charset_name
 from aurora_mysql.sql.parse.ddl.nodes import ForeignKeySpec, TableSpec
-from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_key_parts
+from aurora_mysql.sql.parse.ddl.tables import parse_create_table, parse_index_type, parse_key_parts
 from aurora_mysql.sql.parse.portability.extensions import extension
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor, syntax_error, tokenize
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
@@ -53,7 +53,7 @@ def plan_ddl(statement: Statement, plan_ctx: PlanContext) -> Plan:
     if statement.type == "TRUNCATE" or kind in _SCHEMA_OBJECTS:
         return plan_schema_change(text, plan_ctx)
     if kind in _PROGRAMS:
-        return plan_routine(text, plan_ctx)
+        return plan_routine(text, statement.written or text, plan_ctx)
     if not kind:
         raise syntax_error(text, len(text) - len(text[len(statement.type) :].lstrip()))
     if kind in ("USER", "ROLE"):
@@ -162,11 +162,10 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if kind is not None or cur.peek_word("INDEX"):
         cur.expect_word("INDEX")
         name = cur.expect_ident()
-        if cur.accept_any("USING", "TYPE"):
-            cur.expect_any("BTREE", "HASH", "RTREE")
+        index_type = parse_index_type(cur)
         cur.expect_word("ON")
         alter = AlterSpec(*cur.expect_name())
-        alter.add("add key", key=parse_key_parts(cur, kind or "KEY", name))
+        alter.add("add key", key=parse_key_parts(cur, kind or "KEY", name, index_type))
         return _plan_index_change(cur, plan_ctx, alter)
     raise _unknown_object_error(cur, "CREATE")
 

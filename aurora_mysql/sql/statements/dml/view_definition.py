@@ -114,7 +114,20 @@ def is_updatable(view: View, ctx: SessionContext, services: InstanceServices) ->
             flat = flatten_view(view, set(), plan_ctx)
     except MySQLError:
         return True  # it has the right form, and MySQL doesn't change the flag when a view becomes invalid
-    return flat is not None and any(isinstance(column, exp.Column) for column in flat.columns.values())
+    if flat is None:
+        return _lacks_merged_table(view, services)
+    return any(isinstance(column, exp.Column) for column in flat.columns.values())
+
+
+def _lacks_merged_table(view: View, services: InstanceServices) -> bool:
+    """Return True if `view` has the form of an updatable view, but one of its tables no longer exists."""
+    select, catalog = parse_view_definition(view), services.engine.catalog
+    if view.algorithm == "TEMPTABLE" or not isinstance(select, exp.Select):
+        return False
+    keys = {(node.text("db"), node.name) for node in _list_merged_tables(select) if node.text("db")}
+    return any(
+        key not in catalog.tables and key not in catalog.views and not services.system_tables.find(*key) for key in keys
+    )
 
 
 def flatten_view(view: View, taken: set[str], plan_ctx: PlanContext) -> FlattenedView | None:

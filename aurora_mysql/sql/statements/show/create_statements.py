@@ -7,6 +7,7 @@ import re
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.declared_collations import has_declared_collation
+from aurora_mysql.catalog.index_types import has_declared_type
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
 from aurora_mysql.catalog.timestamp_default import local_default
@@ -20,6 +21,7 @@ from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.udf.numeric import my_fstr
 
 _UNESCAPED = {"n": "\n", "r": "\r", "0": "\0", "\\": "\\"}
+_TYPED_STRING = re.compile(r"(?:\b(?:DATE|TIME|TIMESTAMP)\s*)?(?P<string>'(?:[^'\\]|\\.)*'|\"(?:[^\"\\]|\\.)*\")", re.I)
 #: MySQL prints the stored options of a table in two orders.
 _IN_CREATE_TABLE = (
     "MIN_ROWS", "MAX_ROWS", "AVG_ROW_LENGTH", "PACK_KEYS", "STATS_PERSISTENT", "STATS_AUTO_RECALC",
@@ -31,9 +33,9 @@ _IN_TABLE_STATUS = (
 )  # fmt: skip
 
 
-def key_expression_text(column: Column) -> str:
+def key_expression_text(column: Column, *, for_mariadb: bool = False) -> str:
     """Format the functional key part whose values the hidden `column` holds."""
-    text = expression_text(column.generated or "")
+    text = expression_text(column.generated or "", for_mariadb=for_mariadb)
     return f"cast({text} as {element_type_text(column.type)} array)" if is_multi_valued(column.type) else text
 
 
@@ -52,7 +54,7 @@ def _format_number_default(column: Column, text: str) -> str:
 
 def _format_binary_default(column: Column, value: bytes) -> str:
     """Format a BINARY or VARBINARY default in hexadecimal. As in MySQL, it ends at the first zero byte."""
-    if not value and column.type.name == "varbinary":
+    if not value and (column.type.name == "varbinary" or column.type.length == 0):
         return ""
     return "0x" + value.partition(b"\0")[0].hex().upper()
 
@@ -108,7 +110,7 @@ def column_key(table: Table, column: Column) -> str:
     return key
 
 
-def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
+def column_line(column: Column, table: Table, zone: dt.tzinfo, *, for_mariadb: bool = False) -> str:
     t = column.type
     text = f"{backtick(column.name)} {type_text(t)}"
     if t.charset is not None and t.collation is not None:
@@ -122,7 +124,7 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
         text += " CHARACTER SET binary COLLATE binary"
     if column.generated is not None:
         kind = "STORED" if column.generated_stored else "VIRTUAL"
-        text += f" GENERATED ALWAYS AS ({expression_text(column.generated)}) {kind}"
+        text += f" GENERATED ALWAYS AS ({expression_text(column.generated, for_mariadb=for_mariadb)}) {kind}"
     if not column.nullable:
         text += " NOT NULL"
     elif t.name == "timestamp":
@@ -139,7 +141,7 @@ def column_line(column: Column, table: Table, zone: dt.tzinfo) -> str:
         elif is_current_timestamp(column.default):
             text += f" DEFAULT {column.default}"
         else:
-            text += f" DEFAULT ({expression_text(column.default)})"
+            text += f" DEFAULT ({expression_text(column.default, for_mariadb=for_mariadb)})"
     elif column.nullable and t.name not in TEXT_BYTES and column.generated is None and not column.default_dropped:
         text += " DEFAULT NULL"
     if column.on_update:
@@ -157,13 +159,13 @@ def _default_collation(charset: str) -> str:
     return CHARSETS[charset].default_collation
 
 
-def index_line(index: Index, table: Table) -> str:
+def index_line(index: Index, table: Table, *, for_mariadb: bool = False, is_ansi: bool = False) -> str:
     parts = []
     for part in index.parts:
         text = backtick(part.column)
         if part.column.startswith(FUNCTIONAL_PREFIX):
             column = table.column(part.column)
-            text = f"({key_expression_text(column) if column is not None else ''})"
+            text = f"({key_expression_text(column, for_mariadb=for_mariadb) if column is not None else ''})"
         if part.length is not None:
             text += f"({part.length})"
         parts.append(text + (" DESC" if part.descending else ""))
@@ -173,9 +175,11 @@ def index_line(index: Index, table: Table) -> str:
     else:
         kind = "UNIQUE " if index.declared_unique else f"{index.kind} " if index.kind in ("FULLTEXT", "SPATIAL") else ""
         text = f"{kind}KEY {backtick(index.name)} {columns}"
-    if index.comment:
+    if has_declared_type(table, index) and not is_ansi:
+        text += " USING BTREE"
+    if index.comment and not is_ansi:
         text += f" COMMENT {quote_string(index.comment)}"
-    if not index.visible:
+    if not index.visible and not is_ansi:
         text += " /*!80000 INVISIBLE */"
     return f"{text} /*!50100 WITH PARSER {backtick(index.parser)} */ " if index.parser else text
 
@@ -192,34 +196,44 @@ def foreign_key_line(fk: ForeignKey, table: Table) -> str:
     return text + (f" ON UPDATE {fk.on_update}" if fk.on_update != "NO ACTION" else "")
 
 
-def create_table_text(table: Table, zone: dt.tzinfo, *, auto_increment: int = 1, for_mariadb: bool = False) -> str:
+def create_table_text(
+    table: Table, zone: dt.tzinfo, *, auto_increment: int = 1, for_mariadb: bool = False, is_ansi: bool = False
+) -> str:
     """Return SHOW CREATE TABLE's text exactly as MySQL 8.0 prints it. `auto_increment` is the table's next value.
 
     With `for_mariadb`, both MySQL and MariaDB can load the text. A single-column check (which MariaDB uses to mark JSON
     columns) is then printed twice in server-specific comments: on the column for MariaDB, and as a table constraint for
-    MySQL.
+    MySQL. `is_ansi` omits the options of the table and its indexes, as the sql_mode ANSI does.
     """
     column_checks = _find_column_checks(table) if for_mariadb else {}
     lines = []
     for column in table.user_columns:
         column_check = column_checks.get(column.name.lower())
-        line = column_line(column, table, zone)
-        lines.append(
-            line if column_check is None else f"{line} /*M! CHECK ({expression_text(column_check.expression)}) */"
-        )
-    lines += [index_line(i, table) for i in table.indexes]
+        line = column_line(column, table, zone, for_mariadb=for_mariadb)
+        if column_check is not None:
+            line += f" /*M! CHECK ({expression_text(column_check.expression, for_mariadb=True)}) */"
+        lines.append(line)
+    lines += [index_line(i, table, for_mariadb=for_mariadb, is_ansi=is_ansi) for i in table.indexes]
     lines += [foreign_key_line(f, table) for f in sorted(table.foreign_keys, key=lambda f: f.name.lower())]
     only_mysql = ""
     for check in table.checks if table.temporary else table.checks_by_name:
         enforced = "" if check.enforced else " /*!80016 NOT ENFORCED */"
-        line = f"CONSTRAINT {backtick(check.name)} CHECK ({expression_text(check.expression)}){enforced}"
+        condition = expression_text(check.expression, for_mariadb=for_mariadb)
+        line = f"CONSTRAINT {backtick(check.name)} CHECK ({condition}){enforced}"
         if check in column_checks.values():
             only_mysql += f"\n  /*!80016 , {line} */"
         else:
             lines.append(line)
     kind = "TEMPORARY TABLE" if table.temporary else "TABLE"
     body = ",\n  ".join(lines) + only_mysql
-    text = f"CREATE {kind} {backtick(table.name)} (\n  {body}\n) ENGINE={table.engine}"
+    text = f"CREATE {kind} {backtick(table.name)} (\n  {body}\n)"
+    if not is_ansi:
+        text += _format_table_options(table, auto_increment)
+    return text if table.partitioning is None else f"{text}\n{partitioning_text(table.partitioning)}"
+
+
+def _format_table_options(table: Table, auto_increment: int) -> str:
+    text = f" ENGINE={table.engine}"
     if table.auto_increment_column is not None and auto_increment > 1:
         text += f" AUTO_INCREMENT={auto_increment}"
     text += f" DEFAULT CHARSET={table.charset}"
@@ -228,7 +242,7 @@ def create_table_text(table: Table, zone: dt.tzinfo, *, auto_increment: int = 1,
     text += options_text(table)
     if table.comment:
         text += f" COMMENT={quote_string(table.comment)}"
-    return text if table.partitioning is None else f"{text}\n{partitioning_text(table.partitioning)}"
+    return text
 
 
 def partitioning_text(partitioning: Partitioning) -> str:
@@ -255,13 +269,20 @@ def _format_partition_method(method: str, expression: str) -> str:
     return f"{method} ({expression_text(expression)})"
 
 
+def partition_values_text(partitioning: Partitioning, partition: Partition) -> str:
+    """Format the values of a partition. With COLUMNS they take their columns' types, so a date is a plain string."""
+    if "COLUMNS" not in partitioning.method:
+        return partition.values
+    return _TYPED_STRING.sub(lambda found: found["string"], partition.values)
+
+
 def _partition_text(partitioning: Partitioning, partition: Partition) -> str:
-    text = f"PARTITION {_quote_if_needed(partition.name)}"
+    text, values = f"PARTITION {_quote_if_needed(partition.name)}", partition_values_text(partitioning, partition)
     if partitioning.kind == "RANGE":
         is_unbounded = partition.values == MAXVALUE and "COLUMNS" not in partitioning.method
-        text += f" VALUES LESS THAN {MAXVALUE if is_unbounded else f'({partition.values})'}"
+        text += f" VALUES LESS THAN {MAXVALUE if is_unbounded else f'({values})'}"
     elif partitioning.kind == "LIST":
-        text += f" VALUES IN ({partition.values})"
+        text += f" VALUES IN ({values})"
     if not partition.subpartitions:
         return text + _partition_options_text(partition)
     subs = (f"SUBPARTITION {_quote_if_needed(s.name)}{_partition_options_text(s)}" for s in partition.subpartitions)

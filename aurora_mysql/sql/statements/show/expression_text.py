@@ -54,8 +54,10 @@ class Printer:
 
     #: The character set that precedes each string literal, or ''.
     introducer = "_utf8mb4"
-    #: MySQL prints the default type of JSON_VALUE, but a table with that clause would not load into MariaDB.
-    default_returning = ""
+
+    def __init__(self, *, for_mariadb: bool = False) -> None:
+        #: Omit what MariaDB could not load: the default type of JSON_VALUE, and the introducer of an escaped string.
+        self.for_mariadb = for_mariadb
 
     def column(self, node: exp.Column) -> str:
         if node.name.upper() in BARE_FUNCTIONS and not (node.table or node.this.args.get("quoted")):
@@ -100,9 +102,8 @@ def _literal(p: Printer, node: exp.Literal) -> str:
 
 
 def _quote(p: Printer, text: str) -> str:
-    """Format a string with its character set, unless it has escapes: MariaDB could not load a dump with both."""
     escaped = text.translate(_ESCAPES)
-    return f"{p.introducer if escaped == text else ''}'{escaped}'"
+    return f"{'' if p.for_mariadb and escaped != text else p.introducer}'{escaped}'"
 
 
 def _bare(p: Printer, node: exp.Expression) -> str:
@@ -311,8 +312,8 @@ def _json_value(p: Printer, document: exp.Expression, path: exp.Expression, *cla
             cast = cast.removesuffix(" charset utf8mb4")
         returning = cast.replace(",", ", ").replace(" charset ", " character set ")
         text += f" returning {returning}"
-    else:
-        text += p.default_returning
+    elif not p.for_mariadb:
+        text += " returning char(512)"
     for action, event in zip(clauses[1:], ("empty", "error"), strict=False):
         if isinstance(action, exp.Var):
             text += f" error on {event}"
@@ -468,13 +469,13 @@ _PRINTERS: dict[type[exp.Expression], Callable[[Printer, Any], str]] = {
 
 
 @lru_cache(maxsize=1024)
-def expression_text(expression: str) -> str:
+def expression_text(expression: str, *, for_mariadb: bool = False) -> str:
     """Format an expression of a generated column, check, default or key, without the clause's own parentheses.
 
     Fall back to the stored text if CREATE TABLE would reject the formatted text, because dumps must load.
     """
     try:
-        text = Printer().expr(parse_one_mysql(f"SELECT {expression}").expressions[0])
+        text = Printer(for_mariadb=for_mariadb).expr(parse_one_mysql(f"SELECT {expression}").expressions[0])
         canonicalize(text, {name: name for name in referenced_columns(expression)}, partial(mysql_error, 3820, ""))
     except (Unprintable, MySQLError):
         return parenthesize(expression)

@@ -6,8 +6,10 @@ import datetime as dt
 from collections.abc import Iterator
 from typing import Any
 
+from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.catalog.stored_programs import Creation, Event, Routine, Trigger
+from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.record import Row
@@ -17,10 +19,13 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.ddl.columns import parse_type, quote_string
 from aurora_mysql.sql.parse.ddl.printer import backtick, quote_account, type_text
+from aurora_mysql.sql.parse.mode_rewrite import quote_for_mode
 from aurora_mysql.sql.parse.tokens.lexer import TokenCursor
+from aurora_mysql.sql.parse.tokens.sql_mode import parse_sql_mode
 from aurora_mysql.sql.result_types import display_length
 from aurora_mysql.sql.routines.parser import parse_parameters
 from aurora_mysql.sql.routines.rds_schema import RDS_PROCEDURES, find_rds_procedure
+from aurora_mysql.sql.routines.written_text import shown_text
 from aurora_mysql.sql.statements.show.plan import ShowPlan, parse_filter
 from aurora_mysql.sql.statements.show.system_table_builders import (
     Heading,
@@ -28,22 +33,20 @@ from aurora_mysql.sql.statements.show.system_table_builders import (
     integer,
     longtext,
     text,
-    utc_datetime,
 )
 from aurora_mysql.sql.udf.temporal import zone
 
 _CHARSET_HEADINGS = ("character_set_client", "collation_connection", "Database Collation")
+_TRIGGER_EVENTS = ("INSERT", "UPDATE", "DELETE")
 _EVENT_STATUS = {"ENABLED": "ENABLE", "DISABLED": "DISABLE", "SLAVESIDE_DISABLED": "DISABLE ON SLAVE"}
 
 
 def create_routine_text(routine: Routine) -> str:
     """Return the statement that SHOW CREATE PROCEDURE or FUNCTION prints."""
-    lines = (
-        f"CREATE DEFINER={_account_text(routine.creation.definer)} {routine.kind} {backtick(routine.name)}"
-        f"({routine.parameters})"
-    )
+    head = f"CREATE DEFINER={_account_text(routine.creation.definer)} {routine.kind} {backtick(routine.name)}"
+    lines = f"{quote_for_mode(head, parse_sql_mode(routine.creation.sql_mode))}({shown_text(routine.parameters)})"
     if routine.returns:
-        lines += f" RETURNS {routine.returns}"
+        lines += f" RETURNS {_omit_default_collation(routine.returns)}"
     lines += "\n"
     if routine.access != "CONTAINS SQL":
         lines += f"    {routine.access}\n"
@@ -53,14 +56,19 @@ def create_routine_text(routine: Routine) -> str:
         lines += "    SQL SECURITY INVOKER\n"
     if routine.comment:
         lines += f"    COMMENT {quote_string(routine.comment)}\n"
-    return lines + routine.body
+    return lines + shown_text(routine.body)
+
+
+def _omit_default_collation(returns: str) -> str:
+    charset = parse_type(TokenCursor.from_sql(returns)).charset
+    return returns if charset is None else returns.removesuffix(f" COLLATE {CHARSETS[charset].default_collation}")
 
 
 def create_trigger_text(trigger: Trigger) -> str:
     """Return the statement that SHOW CREATE TRIGGER prints."""
     return (
         f"CREATE DEFINER={_account_text(trigger.creation.definer)} TRIGGER {backtick(trigger.name)} {trigger.timing} "
-        f"{trigger.event} ON {backtick(trigger.table)} FOR EACH ROW {trigger.body}"
+        f"{trigger.event} ON {backtick(trigger.table)} FOR EACH ROW {shown_text(trigger.body)}"
     )
 
 
@@ -74,12 +82,12 @@ def plan_show_create_program(kind: str, cur: TokenCursor, plan_ctx: PlanContext)
     if kind == "EVENT":
         return _plan_show_create_event(database, name, plan_ctx)
     if kind == "TRIGGER":
-        trigger = plan_ctx.catalog.triggers.get((database, name))
+        trigger = find_trigger(plan_ctx.catalog.triggers, database, name)
         if trigger is None:
             raise mysql_error(1360)
         if not Visibility(plan_ctx.catalog, plan_ctx.ctx).can_see_triggers(database, trigger.table):
             raise mysql_error(1227, "TRIGGER")
-        created = utc_datetime(trigger.creation.created_us)
+        created = _trigger_datetime(trigger, dt.UTC)  # MySQL uses the system's time zone here
         row: Row = (
             trigger.name, trigger.creation.sql_mode, create_trigger_text(trigger),
             *_charset_columns(trigger.creation), created,
@@ -114,7 +122,7 @@ def _visible_triggers(ctx: SessionContext, services: InstanceServices) -> Iterat
     visibility = Visibility(catalog, ctx)
     for key in sorted(catalog.triggers_of):
         if visibility.can_see_triggers(*key):
-            yield from catalog.triggers_of[key]
+            yield from sorted(catalog.triggers_of[key], key=lambda t: _TRIGGER_EVENTS.index(t.event))
 
 
 ROUTINE_COLUMNS: list[Heading] = [
@@ -127,8 +135,8 @@ def routine_status(kind: str, ctx: SessionContext, services: InstanceServices) -
     """Return the rows of SHOW PROCEDURE STATUS or SHOW FUNCTION STATUS."""
     return [
         (
-            r.database, r.name, r.kind, r.creation.definer, utc_datetime(r.creation.changed_us),
-            utc_datetime(r.creation.created_us), r.security, r.comment, *_charset_columns(r.creation),
+            r.database, r.name, r.kind, r.creation.definer, _session_datetime(r.creation.changed_us, ctx),
+            _session_datetime(r.creation.created_us, ctx), r.security, r.comment, *_charset_columns(r.creation),
         )
         for r, _ in _visible_routines(ctx, services)
         if r.kind == kind
@@ -145,8 +153,8 @@ def trigger_rows(database: str, ctx: SessionContext, services: InstanceServices)
     """Return the rows of SHOW TRIGGERS."""
     return [
         (
-            t.name, t.event, t.table, t.body, t.timing, utc_datetime(t.creation.created_us), t.creation.sql_mode,
-            t.creation.definer, *_charset_columns(t.creation),
+            t.name, t.event, t.table, shown_text(t.body), t.timing, _trigger_datetime(t, ctx.settings.tzinfo),
+            t.creation.sql_mode, t.creation.definer, *_charset_columns(t.creation),
         )
         for t in _visible_triggers(ctx, services)
         if t.database == database
@@ -183,14 +191,14 @@ def routine_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     """Return the rows of information_schema.ROUTINES."""
     rows = []
     for r, with_body in _visible_routines(ctx, services):
-        body = r.body if with_body else None
+        body = shown_text(r.body) if with_body else None
         returns = parse_type(TokenCursor.from_sql(r.returns)) if r.returns else None
         c = r.creation
         rows.append(
             (
                 r.name, "def", r.database, r.name, r.kind, *_type_columns(returns), "SQL", body, None, "SQL", "SQL",
-                "YES" if r.deterministic else "NO", r.access, None, r.security, utc_datetime(c.created_us),
-                utc_datetime(c.changed_us), c.sql_mode, r.comment, c.definer, *_charset_columns(c),
+                "YES" if r.deterministic else "NO", r.access, None, r.security, _session_datetime(c.created_us, ctx),
+                _session_datetime(c.changed_us, ctx), c.sql_mode, r.comment, c.definer, *_charset_columns(c),
             )
         )  # fmt: skip
     return rows
@@ -217,9 +225,9 @@ def information_trigger_rows(ctx: SessionContext, services: InstanceServices) ->
     """Return the rows of information_schema.TRIGGERS."""
     return [
         (
-            "def", t.database, t.name, t.event, "def", t.database, t.table, t.position, None, t.body, "ROW", t.timing,
-            None, None, "OLD", "NEW", utc_datetime(t.creation.created_us), t.creation.sql_mode, t.creation.definer,
-            *_charset_columns(t.creation),
+            "def", t.database, t.name, t.event, "def", t.database, t.table, t.position, None, shown_text(t.body),
+            "ROW", t.timing, None, None, "OLD", "NEW", _trigger_datetime(t, ctx.settings.tzinfo), t.creation.sql_mode,
+            t.creation.definer, *_charset_columns(t.creation),
         )
         for t in _visible_triggers(ctx, services)
     ]  # fmt: skip
@@ -311,12 +319,22 @@ def event_rows(ctx: SessionContext, services: InstanceServices) -> list[Row]:
                 "def", e.database, e.name, c.definer, e.time_zone, "SQL", e.body,
                 "RECURRING" if e.interval_unit else "ONE TIME", _event_datetime(e.at_us, e), _interval(e),
                 e.interval_unit or None, c.sql_mode, _event_datetime(e.starts_us, e), _event_datetime(e.ends_us, e),
-                e.status, "PRESERVE" if e.preserve else "NOT PRESERVE", utc_datetime(c.created_us),
-                utc_datetime(c.changed_us),
-                _event_datetime(executed_us, e), e.comment, 1, *_charset_columns(c),
+                e.status, "PRESERVE" if e.preserve else "NOT PRESERVE", _session_datetime(c.created_us, ctx),
+                _session_datetime(c.changed_us, ctx), _event_datetime(executed_us, e), e.comment, 1,
+                *_charset_columns(c),
             )
         )  # fmt: skip
     return rows
+
+
+def _session_datetime(us: int, ctx: SessionContext) -> dt.datetime:
+    return dt.datetime.fromtimestamp(us // 1_000_000, ctx.settings.tzinfo).replace(tzinfo=None)
+
+
+def _trigger_datetime(trigger: Trigger, time_zone: dt.tzinfo) -> dt.datetime:
+    """Return the time of a trigger's creation, in hundredths of a second."""
+    seconds, us = divmod(trigger.creation.created_us, 1_000_000)
+    return dt.datetime.fromtimestamp(seconds, time_zone).replace(tzinfo=None, microsecond=us - us % 10_000)
 
 
 def _account_text(definer: str) -> str:

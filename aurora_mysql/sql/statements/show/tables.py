@@ -315,6 +315,7 @@ def plan_show_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
                 ctx.settings.tzinfo,
                 auto_increment=counter,
                 for_mariadb=is_mariadb_dump(ctx),
+                is_ansi=SqlMode.ANSI in ctx.settings.sql_mode,
             )
             return [(table.name, _quote_for_session(ddl, ctx))]
 

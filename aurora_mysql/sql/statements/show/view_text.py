@@ -16,7 +16,7 @@ from aurora_mysql.sql.context.plan import PlanContext
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.parse.bare_calls import parse_stored_view, strip_view_mark
+from aurora_mysql.sql.parse.bare_calls import is_bare_word, parse_stored_view, strip_view_mark
 from aurora_mysql.sql.parse.ddl.printer import backtick
 from aurora_mysql.sql.statements.ddl.views import is_valid_column_name
 from aurora_mysql.sql.statements.show.expression_text import Printer, Unprintable, window_text
@@ -27,13 +27,17 @@ from aurora_mysql.sql.type_rules.stored_columns import format_zero_value
 def view_text(view: View, ctx: SessionContext, services: InstanceServices, *, qualified: bool) -> tuple[str, bool]:
     """Return the formatted definition, and whether its column names match the view's (so no column list is needed).
 
-    `qualified` also names the current database, as information_schema does. An invalid view is shown as written.
+    `qualified` also names the current database, as information_schema does. An invalid view is shown as written,
+    unless it reads only one table.
     """
-    names = ResolvedNames()
+    names, omitted_database = ResolvedNames(), "" if qualified else ctx.database
     try:
         tree = parse_stored_view(view.definition)
-        describe_query(tree, _make_context(view, ctx, services), names=names)
-        printer = _Printer(names, view, "" if qualified else ctx.database)
+        try:
+            describe_query(tree, _make_context(view, ctx, services), names=names)
+            printer = _Printer(names, view, omitted_database)
+        except MySQLError:
+            printer = _InvalidViewPrinter(tree, view, omitted_database)
         text = printer.query(tree)
     except (MySQLError, Unprintable):
         return strip_view_mark(view.definition), False
@@ -76,9 +80,9 @@ def _make_context(view: View, ctx: SessionContext, services: InstanceServices) -
 
 class _Printer(Printer):
     introducer = ""
-    default_returning = " returning char(512)"
 
     def __init__(self, names: ResolvedNames, view: View, omitted_database: str) -> None:
+        super().__init__()
         self.names, self.view, self.omitted_database = names, view, omitted_database
         #: The printed aliases of the outermost SELECTs.
         self.aliases: list[str] = []
@@ -280,6 +284,31 @@ class _Printer(Printer):
     def order(self, order: exp.Expression) -> str:
         """Format an ORDER BY that cannot refer to select items."""
         return self._order(order, {})
+
+
+class _InvalidViewPrinter(_Printer):
+    """Formats a view whose names can't be resolved. With one table and no subquery, all columns are that table's."""
+
+    def __init__(self, tree: exp.Expression, view: View, omitted_database: str) -> None:
+        tables = list(tree.find_all(exp.Table))
+        if not isinstance(tree, exp.Select) or len(tables) != 1 or len(list(tree.find_all(exp.Select))) != 1:
+            raise Unprintable
+        if len(tree.expressions) != len(view.columns) or any(item.is_star for item in tree.expressions):
+            raise Unprintable
+        super().__init__(ResolvedNames(), view, omitted_database)
+        self.names.entries[id(tree)] = [
+            (item, item.alias_or_name if isinstance(item, exp.Alias | exp.Column) else name, None)
+            for item, name in zip(tree.expressions, view.columns, strict=True)
+        ]
+        (table,) = tables
+        database = self._qualifier(table.db or view.database) if table.alias in ("", table.name) else ""
+        self._prefix = f"{database}{backtick(table.alias_or_name)}."
+        self._item_aliases = {item.alias.lower() for item in tree.expressions}
+
+    def column(self, node: exp.Column) -> str:
+        is_after_select = node.find_ancestor(exp.Group, exp.Having, exp.Order) is not None
+        may_be_alias = is_after_select and not node.table and node.name.lower() in self._item_aliases
+        return super().column(node) if may_be_alias or is_bare_word(node) else self._prefix + backtick(node.name)
 
 
 def _find_owner(node: exp.Select) -> exp.Expr | None:

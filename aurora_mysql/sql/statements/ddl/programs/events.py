@@ -160,7 +160,7 @@ async def _evaluate_schedule(run: DdlRun, spec: EventSpec, now_us: int) -> dict[
 
 async def _create(run: DdlRun, database: str, name: str, spec: EventSpec, definer: str, if_not_exists: bool) -> Result:
     if not _is_skipped(run, database, name, if_not_exists):
-        creation = capture_creation(run, definer, run.resolve_schema(database))
+        creation = capture_creation(run, definer, run.resolve_schema(database), time.time_ns() // 1000)
         schedule = await _evaluate_schedule(run, spec, creation.created_us)  # it may be slow, so it precedes the lock
         async with run.lock_schema(database):
             if not _is_skipped(run, database, name, if_not_exists):
@@ -210,7 +210,7 @@ async def _store_altered(
         key = (target, check_identifier(spec.rename[1]))
         if key in catalog.events:
             raise mysql_error(1537, key[1])
-    current = capture_creation(run, definer, schema)
+    current = capture_creation(run, definer, schema, now_us)
     if "body" not in spec.changes:
         current = dataclasses.replace(event.creation, definer=definer, changed_us=now_us)
     creation = dataclasses.replace(current, created_us=event.creation.created_us, changed_us=now_us)

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import dataclasses
-import time
 
 from aurora_mysql.catalog.accounts import Grant, routine_level
 from aurora_mysql.catalog.model import CatalogDelta
 from aurora_mysql.catalog.stored_programs import Routine, Trigger
+from aurora_mysql.catalog.trigger_names import find_trigger
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error, unsupported
 from aurora_mysql.sql.access.grant_rules import PrivilegeList, check_system_definer
 from aurora_mysql.sql.access.privileges import ROUTINE_PRIVILEGES, has_privilege
 from aurora_mysql.sql.context.plan import Plan, PlanContext
+from aurora_mysql.sql.context.statement_values import statement_time
 from aurora_mysql.sql.functions.builtins import is_builtin
 from aurora_mysql.sql.parse.ddl.columns import parse_type
 from aurora_mysql.sql.parse.ddl.printer import type_text
@@ -22,6 +23,7 @@ from aurora_mysql.sql.routines.call import missing_routine_error
 from aurora_mysql.sql.routines.program import remaining_body, routine_program, trigger_program
 from aurora_mysql.sql.routines.rds_schema import find_rds_procedure
 from aurora_mysql.sql.routines.triggers import check_row_references
+from aurora_mysql.sql.routines.written_text import WrittenText
 from aurora_mysql.sql.statements.admin.grants import merge_grant
 from aurora_mysql.sql.statements.ddl.plan import (
     SYSTEM_SCHEMAS,
@@ -39,8 +41,8 @@ from aurora_mysql.sql.statements.ddl.views import get_current_definer, parse_def
 _ACCESS = (("CONTAINS", "SQL"), ("NO", "SQL"), ("READS", "SQL", "DATA"), ("MODIFIES", "SQL", "DATA"))
 
 
-def plan_routine(text: str, plan_ctx: PlanContext) -> Plan:
-    """Plan CREATE, ALTER or DROP of a procedure, function, trigger or event.
+def plan_routine(text: str, written: str, plan_ctx: PlanContext) -> Plan:
+    """Plan CREATE, ALTER or DROP of a procedure, function, trigger or event. `written` is the text that SHOW prints.
 
     Raises:
         MySQLError: 1064, and errors in the body.
@@ -58,15 +60,19 @@ def plan_routine(text: str, plan_ctx: PlanContext) -> Plan:
         return plan_event(cur, plan_ctx, operation, definer)
     if operation == "DROP":
         return _plan_drop(cur, plan_ctx, kind)
-    if kind == "TRIGGER":
-        if operation != "CREATE":
+    if operation != "CREATE":
+        if kind == "TRIGGER":
             raise cur.syntax_error()
-        return _plan_create_trigger(cur, plan_ctx, definer)
-    return (
-        _plan_create_routine(cur, plan_ctx, kind, definer)
-        if operation == "CREATE"
-        else _plan_alter(cur, plan_ctx, kind)
-    )
+        return _plan_alter(cur, plan_ctx, kind)
+    source = WrittenText(cur, written, plan_ctx.settings.sql_mode)
+    if kind == "TRIGGER":
+        return _plan_create_trigger(cur, source, plan_ctx, definer)
+    return _plan_create_routine(cur, source, plan_ctx, kind, definer)
+
+
+def _read_clock_us(run: DdlRun) -> int:
+    """Return the statement's time, which SET timestamp can fix. Only clients read it, unlike that of an event."""
+    return round(statement_time(run.ctx).timestamp() * 1_000_000)
 
 
 def _parse_characteristics(cur: TokenCursor) -> dict[str, object]:
@@ -92,12 +98,12 @@ def _parse_characteristics(cur: TokenCursor) -> dict[str, object]:
                 return options
 
 
-def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, definer: str) -> Plan:
+def _plan_create_routine(cur: TokenCursor, source: WrittenText, plan_ctx: PlanContext, kind: str, definer: str) -> Plan:
     if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
     database, name = cur.expect_name()
     if kind == "FUNCTION" and cur.peek_word("RETURNS"):
         raise unsupported("loadable functions")
-    parameters = cur.skip_parentheses()
+    parameters = source.read_parameters()
     returns = ""
     if kind == "FUNCTION":
         cur.expect_word("RETURNS")
@@ -109,7 +115,7 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
         if column_type.collation is not None:
             returns += f" COLLATE {column_type.collation}"
     options = _parse_characteristics(cur)
-    body = remaining_body(cur)
+    body = source.keep_body(remaining_body(cur))
     plan_ctx.require("CREATE ROUTINE", database or plan_ctx.database)
 
     async def create(run: DdlRun) -> Result:
@@ -122,7 +128,7 @@ def _plan_create_routine(cur: TokenCursor, plan_ctx: PlanContext, kind: str, def
             key = (schema, kind, check_identifier(name, 1458).lower())
             if key in run.engine.catalog.routines:
                 return raise_or_note(run, 1304, kind, name, lenient=if_not_exists)
-            creation = capture_creation(run, definer, schema)
+            creation = capture_creation(run, definer, schema, _read_clock_us(run))
             routine = Routine(schema, name, kind, parameters, body, returns, **options, creation=creation)  # type: ignore[arg-type]
             try:
                 warn_about_program(run, routine_program(routine, is_new=True), kind)
@@ -165,7 +171,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
             if routine is None:
                 raise missing_routine_error(kind, schema, name)
             check_system_definer(run.engine.catalog, run.ctx, routine.creation.definer)
-            creation = dataclasses.replace(routine.creation, changed_us=time.time_ns() // 1000)
+            creation = dataclasses.replace(routine.creation, changed_us=_read_clock_us(run))
             changed = dataclasses.replace(routine, **options, creation=creation)  # type: ignore[arg-type]
             await run.commit(CatalogDelta(routines={(schema, kind, name.lower()): changed}))
         return Ok()
@@ -173,7 +179,7 @@ def _plan_alter(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
     return DdlPlan(plan_ctx, alter)
 
 
-def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) -> Plan:
+def _plan_create_trigger(cur: TokenCursor, source: WrittenText, plan_ctx: PlanContext, definer: str) -> Plan:
     if_not_exists = cur.accept_word("IF", "NOT", "EXISTS")
     database, name = cur.expect_name()
     timing = cur.accept_any("BEFORE", "AFTER")
@@ -185,7 +191,7 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
     cur.expect_word("FOR", "EACH", "ROW")
     order = cur.accept_any("FOLLOWS", "PRECEDES")
     other = cur.expect_name()[1] if order is not None else ""
-    body = remaining_body(cur)
+    body = source.keep_body(remaining_body(cur))
     plan_ctx.require("TRIGGER", table_database or database or plan_ctx.database, table_name)
 
     async def create(run: DdlRun) -> Result:
@@ -212,7 +218,8 @@ def _plan_create_trigger(cur: TokenCursor, plan_ctx: PlanContext, definer: str) 
         if other and other not in names:
             raise mysql_error(3011, other)
         index = len(same) if not other else names.index(other) + (order == "FOLLOWS")
-        trigger = Trigger(schema, name, table.name, timing, event, body, 1, capture_creation(run, definer, schema))
+        creation = capture_creation(run, definer, schema, _read_clock_us(run))
+        trigger = Trigger(schema, name, table.name, timing, event, body, 1, creation)
         warn_about_program(run, trigger_program(trigger, is_new=True), timing)
         check_row_references(trigger, table)
         ordered = [*same[:index], trigger, *same[index:]]
@@ -253,7 +260,7 @@ def _plan_drop(cur: TokenCursor, plan_ctx: PlanContext, kind: str) -> Plan:
 
 
 def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exists: bool) -> Plan:
-    planned = plan_ctx.catalog.triggers.get((database or plan_ctx.database, name))
+    planned = find_trigger(plan_ctx.catalog.triggers, database or plan_ctx.database, name)
     if planned is not None:
         plan_ctx.require("TRIGGER", planned.database, planned.table)
     tables = [] if planned is None else [(planned.database, planned.table)]
@@ -261,14 +268,14 @@ def _plan_drop_trigger(plan_ctx: PlanContext, database: str, name: str, if_exist
     async def drop(run: DdlRun) -> Result:
         key = (run.resolve_schema(database), name)
         async with run.lock_schema(tables=tables):
-            trigger = run.engine.catalog.triggers.get(key)
+            trigger = find_trigger(run.engine.catalog.triggers, *key)
             if trigger is None and not if_exists and key[0] not in {*run.catalog.databases, *SYSTEM_SCHEMAS}:
                 raise mysql_error(1049, key[0])
             if trigger is None:
                 return raise_or_note(run, 1360, lenient=if_exists)
             if (trigger.database, trigger.table) not in tables:
                 raise StalePlanError("the trigger needs the lock and the privilege of another table")
-            await run.commit(CatalogDelta(triggers={key: None}))
+            await run.commit(CatalogDelta(triggers={(trigger.database, trigger.name): None}))
         return Ok()
 
     return DdlPlan(plan_ctx, drop)

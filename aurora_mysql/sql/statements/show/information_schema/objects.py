@@ -24,6 +24,7 @@ from aurora_mysql.sql.statements.show.create_statements import (
     escape_expression,
     extra_text,
     key_expression_text,
+    partition_values_text,
 )
 from aurora_mysql.sql.statements.show.expression_text import expression_text
 from aurora_mysql.sql.statements.show.programs import event_rows, information_trigger_rows, parameter_rows, routine_rows
@@ -127,7 +128,7 @@ def _describe_partitions(partitioning: Partitioning | None) -> list[tuple[Row, s
     expressions = partitioning.expression, partitioning.sub_expression or None
     described: list[tuple[Row, str]] = []
     for position, part in enumerate(partitioning.partitions, 1):
-        rest = *methods, *expressions, part.values or None
+        rest = *methods, *expressions, partition_values_text(partitioning, part) or None
         if not partitioning.sub_method:
             described.append(((part.name, None, position, None, *rest), part.comment))
         for sub_position, sub in enumerate(partitioning.list_subpartitions(part), 1):

@@ -123,9 +123,12 @@ def test_view_text_names_columns_and_databases(tmp_path: Path) -> None:
         row = (await s.run("SHOW CREATE VIEW v") or [()])[0]
         assert row[1].endswith(" VIEW `v` (`k`) AS select `x`.`y` AS `y` from `b` `x`")
         await s.run("CREATE VIEW w AS SELECT y FROM b")
+        await s.run("CREATE VIEW j AS SELECT b.y FROM b, b c")
         await s.run("ALTER TABLE b DROP COLUMN y, ADD z INT")
-        # An invalid view is shown as it was written.
+        # An invalid view of several tables is shown as it was written.
+        row = (await s.run("SHOW CREATE VIEW j") or [()])[0]
+        assert row[1].endswith(" VIEW `j` (`y`) AS SELECT b.y FROM b, b c")
         row = (await s.run("SHOW CREATE VIEW w") or [()])[0]
-        assert row[1].endswith(" VIEW `w` (`y`) AS SELECT y FROM b")
+        assert row[1].endswith(" VIEW `w` AS select `b`.`y` AS `y` from `b`")
 
     with_session(tmp_path, work)

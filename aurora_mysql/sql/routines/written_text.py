@@ -1,0 +1,73 @@
+"""Keep the parameters and the body of a routine or trigger as the client wrote them.
+
+A program runs from text in which the sql_mode's syntax, such as ``||``, has been replaced. If that changed any token,
+the written text follows it in a comment. Instances of an earlier release skip the comment, but would fail on a new
+field of the catalog.
+"""
+
+from __future__ import annotations
+
+import re
+
+from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor, tokenize
+from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
+
+_MARK = " /* as written: "
+_MARKED = re.compile(rf"{re.escape(_MARK)}([0-9a-f]*) \*/\Z")
+#: A dump puts the delimiter after the body, where a line comment would hide it.
+_BLOCK_COMMENTS = re.compile(r"(?:\s*+/\*.*?\*/)*+", re.DOTALL)
+
+
+def shown_text(stored: str) -> str:
+    """Return the stored parameters or body as clients see them."""
+    marked = _MARKED.search(stored)
+    return stored if marked is None else bytes.fromhex(marked[1]).decode()
+
+
+class WrittenText:
+    """Finds the parts of a CREATE statement in its written text. Both have the same tokens before the body."""
+
+    def __init__(self, cur: TokenCursor, written: str, mode: SqlMode) -> None:
+        self._cur, self._written = cur, written
+        self._tokens = tokenize(
+            written,
+            ansi_quotes=SqlMode.ANSI_QUOTES in mode,
+            backslash_escapes=SqlMode.NO_BACKSLASH_ESCAPES not in mode,
+        )
+
+    def read_parameters(self) -> str:
+        """Consume the parameter list, and return the text to store for what is inside its parentheses."""
+        start = self._cur.position
+        self._cur.skip_parentheses()
+        end = self._cur.position - 1
+        if end >= len(self._tokens):  # an invalid list, such as one with ||
+            return self._cur.text_between(start + 1, end)
+        written = self._written[self._tokens[start].end : self._tokens[end].start]
+        return _choose(self._cur.text_between(start + 1, end), written, self._is_unchanged(start + 1, end, end))
+
+    def keep_body(self, body: str) -> str:
+        """Return the text to store for `body`, which starts at the cursor."""
+        start, end = self._cur.position, _find_end(self._tokens)
+        if start >= end:
+            return body
+        comments = _BLOCK_COMMENTS.match(self._written, self._tokens[end - 1].end)
+        assert comments is not None
+        written = self._written[self._tokens[start].start : comments.end()]
+        return _choose(body, written, self._is_unchanged(start, len(self._cur.tokens), len(self._tokens)))
+
+    def _is_unchanged(self, start: int, end: int, written_end: int) -> bool:
+        return [t.text for t in self._cur.tokens[start:end]] == [t.text for t in self._tokens[start:written_end]]
+
+
+def _find_end(tokens: list[Token]) -> int:
+    end = len(tokens)
+    while end and tokens[end - 1].text == ";":
+        end -= 1
+    return end
+
+
+def _choose(executed: str, written: str, is_unchanged: bool) -> str:
+    # A client's own mark must not end the stored text, because it would show other code than what runs.
+    if is_unchanged and _MARKED.search(written) is None:
+        return written
+    return f"{executed}{_MARK}{written.encode().hex()} */"
