@@ -14,7 +14,7 @@ _STRING = r"'(?:[^'\\]|\\.)*'"
 FOREIGN_KEY_LINE = re.compile(rf",\n  CONSTRAINT {_NAME} FOREIGN KEY [^\n]*?(?=,?\n)")
 #: Storage details, the counter, default actions of foreign keys, and the introducers of the creating session.
 _IRRELEVANT = (
-    r" ENGINE ?= ?\w+| AUTO_INCREMENT=\d+| ON (?:DELETE|UPDATE) (?:RESTRICT|NO ACTION)"
+    r" ENGINE ?= ?\w+| USING BTREE| AUTO_INCREMENT=\d+| ON (?:DELETE|UPDATE) (?:RESTRICT|NO ACTION)"
     r"|\b_(?:utf8\w*|latin1|ascii)(?=\\?')"
 )
 _CHECK_NAME = re.compile(rf"^CONSTRAINT {_NAME} (?=CHECK)")
