@@ -49,7 +49,8 @@ class AlterSpec:
     name: str
     actions: list[AlterAction] = field(default_factory=list)
     options: dict[str, str] = field(default_factory=dict)
-    keys_switched: bool = False
+    #: ENABLE or DISABLE if the statement has that clause for KEYS.
+    keys_switch: str = ""
     #: Rebuild the table even if no action requires it (FORCE).
     force_rebuild: bool = False
     partitions: PartitionAction | None = None
@@ -109,9 +110,9 @@ def _parse_action(cur: TokenCursor, spec: AlterSpec) -> None:
     elif cur.accept_word("ORDER", "BY"):
         cur.parse_list(lambda: (cur.expect_name(), cur.accept_any("ASC", "DESC")))
         spec.has_order = True
-    elif cur.accept_any("ENABLE", "DISABLE"):
+    elif word := cur.accept_any("ENABLE", "DISABLE"):
         cur.expect_word("KEYS")
-        spec.keys_switched = True
+        spec.keys_switch = word
     elif cur.accept_word("FORCE"):
         spec.force_rebuild = True
     elif cur.peek_any("ALGORITHM", "LOCK"):

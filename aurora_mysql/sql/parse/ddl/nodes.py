@@ -74,8 +74,8 @@ class KeySpec:
     comment: str = ""
     visible: bool = True
     parser: str = ""
-    #: The word after USING, or ''.
-    index_type: str = ""
+    #: BTREE, HASH or RTREE if the definition names a type.
+    using: str = ""
 
 
 @dataclass

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import pairwise
 
 from aurora_mysql.catalog.model import Column, Table
 from aurora_mysql.catalog.type_names import GEOMETRY_TYPES
@@ -42,6 +43,15 @@ def rename_columns(expression: str, names: Mapping[str, str]) -> str:
         if token.kind == "ident" and token.value.lower() in names:
             expression = expression[: token.start] + backtick(names[token.value.lower()]) + expression[token.end :]
     return expression
+
+
+def restore_spelling(expression: str, written: str) -> str:
+    """Return the canonical `expression` with each column name in the letter case that it has in the `written` text."""
+    spellings = {}
+    for token, following in pairwise([*tokenize(written), None]):
+        if token is not None and token.kind in ("word", "ident") and (following is None or following.text != "("):
+            spellings[token.value.lower()] = token.value
+    return rename_columns(expression, spellings)
 
 
 def is_current_timestamp(default: str | None) -> bool:

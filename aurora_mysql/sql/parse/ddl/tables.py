@@ -95,7 +95,7 @@ def _parse_key(cur: TokenCursor, kind: str, constraint: str) -> KeySpec:
 
 
 def parse_index_type(cur: TokenCursor) -> str:
-    """Parse an optional USING clause. Return '' if it is absent."""
+    """Parse an optional ``USING type``, and return the type or ''."""
     return cur.expect_any("BTREE", "HASH", "RTREE") if cur.accept_any("USING", "TYPE") else ""
 
 
@@ -108,12 +108,12 @@ def _parse_key_part(cur: TokenCursor) -> tuple[str, int | None, bool]:
     return column, length, cur.accept_any("ASC", "DESC") == "DESC"
 
 
-def parse_key_parts(cur: TokenCursor, kind: str, name: str, index_type: str = "") -> KeySpec:
+def parse_key_parts(cur: TokenCursor, kind: str, name: str, using: str) -> KeySpec:
     """Parse ``(col [(n)] | (expr) [ASC|DESC], ...) options``."""
-    key = KeySpec(kind, name, parse_enclosed_list(cur, lambda: _parse_key_part(cur)), index_type=index_type)
+    key = KeySpec(kind, name, parse_enclosed_list(cur, lambda: _parse_key_part(cur)), using=using)
     while True:
         if cur.peek_any("USING", "TYPE"):
-            key.index_type = parse_index_type(cur)
+            key.using = parse_index_type(cur)
         elif cur.accept_word("COMMENT"):
             key.comment = cur.expect_string()
         elif cur.accept_word("KEY_BLOCK_SIZE"):

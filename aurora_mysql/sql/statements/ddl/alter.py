@@ -18,6 +18,7 @@ from aurora_mysql.sql.statements.ddl.alter_definition import alter_definition
 from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable
 from aurora_mysql.sql.statements.ddl.definition_warnings import (
     warn_about_algorithm,
+    warn_about_copied_keys,
     warn_about_definition,
     warn_about_rename,
 )
@@ -69,7 +70,7 @@ async def _alter_stored(run: DdlRun, spec: AlterSpec) -> Result:
     async with engine.with_alter_turn(run.ctx, table) as turn:
         if table.id in engine.crashed:
             raise mysql_error(1194, table.name)
-        if spec.keys_switched:
+        if spec.keys_switch:
             run.ctx.warn("Note", 1031, mysql_error(1031, table.name).message)
         if spec.has_order:
             run.ctx.warn("Warning", 1105, f"ORDER BY ignored, as the rows of '{table.name}' are stored in key order")
@@ -127,6 +128,7 @@ class _Alteration:
         refuse_zero_defaults(run, [c for c in altered.table.columns if c not in table.columns])
         warn_about_missing_srids(run, altered.table, (index.name for index in table.indexes))
         warn_about_definition(run, spec.options, altered.table, table, _find_renames(altered).values())
+        warn_about_copied_keys(run, spec, table, _find_renames(altered).values())
         _build_delta(run, table, altered.table, altered)  # A taken name is reported before the rows are read.
         # A table's counter never decreases on any instance, so lowering it requires a new id.
         lowers = altered.auto_increment is not None and altered.auto_increment < run.engine.auto_increment.peek(table)

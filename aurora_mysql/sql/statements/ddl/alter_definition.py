@@ -13,6 +13,7 @@ from dataclasses import replace
 from aurora_mysql.catalog.collations.charsets import CHARSETS, resolve
 from aurora_mysql.catalog.duckdb_schema import KEYS_OPTION
 from aurora_mysql.catalog.model import HIDDEN_KEY, Catalog, Check, Column, Index, Table
+from aurora_mysql.catalog.shown_attributes import is_declared_btree
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.catalog.values.string_converters import TEXT_BYTES
 from aurora_mysql.errors import mysql_error
@@ -25,9 +26,9 @@ from aurora_mysql.sql.statements.ddl.alter_validation import (
     refuse_foreign_key_changes,
     refuse_lost_indexes,
 )
-from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_column_options, keep_index_types
+from aurora_mysql.sql.statements.ddl.altered_table import AlteredTable, keep_options
 from aurora_mysql.sql.statements.ddl.create import add_checks, filter_stored_options, resolve_engine
-from aurora_mysql.sql.statements.ddl.foreign_keys import add_foreign_key, drop_superseded_indexes
+from aurora_mysql.sql.statements.ddl.foreign_keys import add_foreign_key, check_self_references, drop_superseded_indexes
 from aurora_mysql.sql.statements.ddl.spatial_indexes import refuse_srid_change
 from aurora_mysql.sql.statements.ddl.table_builder import (
     adapt_index,
@@ -64,10 +65,9 @@ def alter_definition(
             following = [name for at, name in added_indexes.items() if at > position]
             altered.table = add_foreign_key(altered.table, action.foreign_key, catalog, following, checked=fk_checked)
             altered.new_foreign_keys.append(altered.table.foreign_keys[-1].name)
+            check_self_references(altered.table, altered.new_foreign_keys[-1:])
     refuse_lost_indexes(table, altered.table, altered.origin, altered.new_foreign_keys, catalog)
-    altered.table = keep_column_options(table, altered, spec)
-    added_keys = {name: later[position].key for position, name in added_indexes.items()}
-    altered.table = keep_index_types(table, altered.table, spec, added_keys)
+    altered.table = keep_options(table, altered, spec)
     return altered
 
 
@@ -83,6 +83,7 @@ def apply_column_clauses(table: Table, spec: AlterSpec, catalog: Catalog, zone: 
     for action in spec.actions:
         if action.kind == "drop column":
             _drop_column(altered, action, spec, catalog)
+    altered.btrees = {index.name for index in altered.table.indexes if is_declared_btree(table, index)}
     rest = _alter_old_keys(altered, [action for action in spec.actions if action.kind in _ACTIONS], catalog)
     for action in _alter_old_columns(altered, rest, catalog):
         _ACTIONS[action.kind](altered, action, catalog)
@@ -345,6 +346,8 @@ def _add_key(altered: AlteredTable, key: KeySpec) -> None:
     if any(i.name.lower() == index.name.lower() for i in remaining):
         raise mysql_error(1061, index.name)
     altered.table = replace(table, indexes=(*remaining, index))
+    if key.using == "BTREE":
+        altered.btrees.add(index.name)
 
 
 def _find_index(altered: AlteredTable, name: str) -> Index | None:
@@ -382,6 +385,7 @@ def _rename_keys(altered: AlteredTable, actions: Sequence[AlterAction]) -> None:
         if sum(index.name.lower() == name.lower() for index in indexes) > 1:
             raise mysql_error(1061, name)
     altered.table = replace(altered.table, indexes=indexes)
+    altered.btrees = {names.get(name, name) for name in altered.btrees}
 
 
 def _set_key_visibility(altered: AlteredTable, action: AlterAction, catalog: Catalog) -> None:

@@ -1,18 +1,16 @@
-"""Describes the result of ALTER TABLE's clauses, and carries over the options that belong to its columns."""
+"""Describes the result of ALTER TABLE's clauses, and carries over the options of its columns and indexes."""
 
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from aurora_mysql.catalog.declared_collations import has_declared_collation, with_declared_collations
 from aurora_mysql.catalog.histograms import is_unique_column, read_histograms, with_histograms
-from aurora_mysql.catalog.index_types import has_declared_type, with_declared_types
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.catalog.shown_attributes import has_disabled_keys, with_declared_btrees, with_disabled_keys
 from aurora_mysql.catalog.type_names import CHARACTER_TYPES
 from aurora_mysql.sql.parse.ddl.alter import AlterSpec
-from aurora_mysql.sql.parse.ddl.nodes import KeySpec
 
 
 @dataclass
@@ -34,23 +32,20 @@ class AlteredTable:
     new_checks: list[str] = field(default_factory=list)
     #: Lower-case old names of the columns whose default or expression the statement sets.
     redefined: set[str] = field(default_factory=set)
+    #: The new names of the indexes that were declared with USING BTREE.
+    btrees: set[str] = field(default_factory=set)
 
 
-def keep_column_options(table: Table, altered: AlteredTable, spec: AlterSpec) -> Table:
-    """Return the new definition with the histograms and declared collations that still apply."""
+def keep_options(table: Table, altered: AlteredTable, spec: AlterSpec) -> Table:
+    """Return the new definition with the histograms, declared collations and index attributes that still apply."""
     new = with_histograms(altered.table, _keep_histograms(table, altered, spec))
+    # MySQL changes the mark of DISABLE KEYS only if it writes a new definition, for which a new name is not enough.
+    if spec.options or spec.force_rebuild or any(action.kind != "rename table" for action in spec.actions):
+        new = with_disabled_keys(new, spec.keys_switch == "DISABLE")
+    else:
+        new = with_disabled_keys(new, has_disabled_keys(table))
+    new = with_declared_btrees(new, altered.btrees)
     return with_declared_collations(new, _list_declared_collations(table, altered, spec))
-
-
-def keep_index_types(old: Table, new: Table, spec: AlterSpec, added: Mapping[str, KeySpec | None]) -> Table:
-    """Return `new` with the USING clauses that apply. `added` has the definitions of the new indexes by name."""
-    renamed = {one.name.lower(): one.new_name.lower() for one in spec.actions if one.kind == "rename key"}
-    dropped = {one.name.lower() for one in spec.actions if one.kind == "drop key"}
-    kept = {index.name.lower() for index in old.indexes if has_declared_type(old, index)} - dropped
-    declared = {renamed.get(name, name): True for name in kept}
-    for name, key in added.items():
-        declared[name.lower()] = key is not None and key.index_type == "BTREE"
-    return with_declared_types(new, {name for name, is_declared in declared.items() if is_declared})
 
 
 def _list_declared_collations(table: Table, altered: AlteredTable, spec: AlterSpec) -> set[str]:

@@ -11,13 +11,18 @@ from aurora_mysql.catalog.collations.charsets import resolve
 from aurora_mysql.catalog.declared_collations import with_declared_collations
 from aurora_mysql.catalog.duckdb_schema import with_current_keys
 from aurora_mysql.catalog.histograms import with_histograms
-from aurora_mysql.catalog.index_types import with_declared_types
 from aurora_mysql.catalog.model import Catalog, Database, Table
+from aurora_mysql.catalog.shown_attributes import with_declared_btrees, with_disabled_keys, with_written_check
 from aurora_mysql.engine.auto_increment import AUTO_INCREMENT_LIMIT
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.parse.ddl.nodes import CheckSpec, KeySpec, TableSpec
-from aurora_mysql.sql.parse.ddl.stored_expressions import column_name_map, referenced_columns, strip_qualifiers
-from aurora_mysql.sql.statements.ddl.foreign_keys import ImplicitNames, add_foreign_key
+from aurora_mysql.sql.parse.ddl.stored_expressions import (
+    column_name_map,
+    referenced_columns,
+    restore_spelling,
+    strip_qualifiers,
+)
+from aurora_mysql.sql.statements.ddl.foreign_keys import ImplicitNames, add_foreign_key, check_self_references
 from aurora_mysql.sql.statements.ddl.table_builder import (
     build_check,
     build_column,
@@ -68,15 +73,15 @@ def build_table(spec: TableSpec, database: Database, catalog: Catalog, zone: dt.
     table = with_declared_collations(
         table, {c.name.lower() for c in spec.columns if c.declares_collation(table.collation)}
     )
-    table = with_declared_types(
-        table, {index.name.lower() for key, index in zip(keys, indexes, strict=True) if key.index_type == "BTREE"}
-    )
     table = with_current_keys(finish_table(table))
     table = add_checks(table, [c for column in spec.columns for c in column.checks] + spec.checks, catalog)
     clause_names = [index.name for index in indexes[sum(column.primary for column in spec.columns) :]]
     for key_spec in spec.foreign_keys:
         table = add_foreign_key(table, key_spec, catalog, clause_names[key_spec.key_position :], checked=fk_checked)
-    return table
+    check_self_references(table, [fk.name for fk in table.foreign_keys])
+    return with_declared_btrees(
+        table, [one.name for key, one in zip(keys, indexes, strict=True) if key.using == "BTREE"]
+    )
 
 
 def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Table:
@@ -100,9 +105,9 @@ def add_checks(table: Table, specs: Sequence[CheckSpec], catalog: Catalog) -> Ta
         name = spec.name or implicit.next()
         if name.lower() in used:
             raise mysql_error(3822, name)
-        check = build_check(
-            dataclasses.replace(spec, expression=strip_qualifiers(spec.expression, table)), name, columns
-        )
+        expression = strip_qualifiers(spec.expression, table)
+        check = build_check(dataclasses.replace(spec, expression=expression), name, columns)
+        table = with_written_check(table, check, restore_spelling(check.expression, expression))
         used_columns = referenced_columns(check.expression)
         if spec.column and used_columns - {spec.column.lower()}:
             raise mysql_error(3813, name)
@@ -140,6 +145,7 @@ def filter_stored_options(options: Mapping[str, str]) -> dict[str, str]:
 
 def build_table_like(source: Table, database: str, name: str, catalog: Catalog) -> Table:
     """Copy the definition of `source` for CREATE TABLE ... LIKE. As in MySQL, drop foreign keys and rename checks."""
+    source = with_disabled_keys(source, False)
     copy = dataclasses.replace(
         with_current_keys(with_histograms(source, {}).with_new_storage(catalog.next_table_id)),
         database=database,

@@ -86,6 +86,15 @@ def warn_about_algorithm(run: DdlRun, spec: AlterSpec, *, would_copy: bool) -> N
         run.ctx.warn("Warning", 1846, f"MySQL 8.0 may reject {spec.online_clauses[0]} for this change.")
 
 
+def warn_about_copied_keys(run: DdlRun, spec: AlterSpec, old: Table, renamed: Collection[str]) -> None:
+    """Warn if ALGORITHM=COPY is requested and one of the `renamed` columns of `old` belongs to a foreign key."""
+    if spec.modifiers.get("ALGORITHM") == "COPY" and renamed:
+        linked = {name.lower() for fk in old.foreign_keys for name in fk.columns}
+        linked |= {name.lower() for _, fk in list_referencing_keys(old, run.catalog) for name in fk.ref_columns}
+        if not linked.isdisjoint(map(str.lower, renamed)):
+            run.ctx.warn("Warning", *extension(1846, "ALGORITHM=COPY with a renamed column of a foreign key"))
+
+
 def _list_constraint_names(table: Table) -> set[tuple[int, str]]:
     """Return the names of the checks and foreign keys, each after MySQL's error for a duplicate."""
     return {(3822, one.name.lower()) for one in table.checks} | {(1826, one.name.lower()) for one in table.foreign_keys}

@@ -18,7 +18,8 @@ def add_foreign_key(
 ) -> Table:
     """Return `table` with the foreign key of `spec`, and the index that it needs ahead of the `later_indexes`.
 
-    If `checked` is False (foreign_key_checks=0), the parent may be missing.
+    If `checked` is False (foreign_key_checks=0), the parent may be missing. In CREATE TABLE, a key to `table` itself
+    may use the index of a later foreign key, so the caller checks that index with :func:`check_self_references`.
 
     Raises:
         MySQLError: 1072, 1215, 1239, 1822, 1824, 1826, 1830, 3734, 3780.
@@ -35,8 +36,15 @@ def add_foreign_key(
             _check_parent_names(fk)
             raise mysql_error(1824, fk.ref_table)
     else:
-        fk = check_against_parent(table, fk, parent)
+        fk = _resolve_parent_columns(table, fk, parent) if parent_is_self else check_against_parent(table, fk, parent)
     return _ensure_child_index(replace(table, foreign_keys=(*table.foreign_keys, fk)), spec, fk, later_indexes)
+
+
+def check_self_references(table: Table, names: Collection[str]) -> None:
+    """Raise 1822 if one of the foreign keys with these `names` refers to columns of `table` that have no index."""
+    for fk in table.foreign_keys:
+        if fk.name in names and (fk.ref_database, fk.ref_table) == (table.database, table.name):
+            check_against_parent(table, fk, table)
 
 
 def _check_parent_names(fk: ForeignKey) -> None:
@@ -85,6 +93,13 @@ def _build_foreign_key(table: Table, spec: ForeignKeySpec) -> ForeignKey:
 
 def check_against_parent(table: Table, fk: ForeignKey, parent: Table) -> ForeignKey:
     """Validate `fk` and return it with the parent's spelling of the column names. Raises 3734, 3780, 1822."""
+    fk = _resolve_parent_columns(table, fk, parent)
+    if find_parent_index(parent, fk.ref_columns) is None:
+        raise mysql_error(1822, fk.name, parent.name)
+    return fk
+
+
+def _resolve_parent_columns(table: Table, fk: ForeignKey, parent: Table) -> ForeignKey:
     names = []
     for child_name, parent_name in zip(fk.columns, fk.ref_columns, strict=True):
         child, referenced = table.column(child_name), parent.column(parent_name)
@@ -93,8 +108,6 @@ def check_against_parent(table: Table, fk: ForeignKey, parent: Table) -> Foreign
         if not are_compatible(child.type, referenced.type) or child.type.collation != referenced.type.collation:
             raise mysql_error(3780, child.name, referenced.name, fk.name)
         names.append(referenced.name)
-    if find_parent_index(parent, names) is None:
-        raise mysql_error(1822, fk.name, parent.name)
     return replace(fk, ref_columns=tuple(names))
 
 

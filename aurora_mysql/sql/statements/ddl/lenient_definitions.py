@@ -84,7 +84,8 @@ def _relax_column(run: DdlRun, spec: ColumnSpec, declared: ColumnType) -> None:
 def _shorten_key(run: DdlRun, key: KeySpec, types: Mapping[str, ColumnType]) -> None:
     for position, (name, length, descending) in enumerate(key.parts):
         if (declared := types.get(name.lower())) is not None:
-            max_length = MAX_KEY_BYTES // _get_char_bytes(declared)
+            max_bytes = min(MAX_KEY_BYTES, TEXT_BYTES.get(declared.name, MAX_KEY_BYTES))
+            max_length = max_bytes // _get_char_bytes(declared)
             if (length or declared.length or 0) > max_length and (length or 0) <= (declared.length or length or 0):
                 key.parts[position] = (name, max_length, descending)
-                run.ctx.warn("Warning", 1071, mysql_error(1071, MAX_KEY_BYTES).message)
+                run.ctx.warn("Warning", 1071, mysql_error(1071, max_bytes).message)

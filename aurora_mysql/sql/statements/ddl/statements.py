@@ -162,10 +162,10 @@ def _plan_create(cur: TokenCursor, plan_ctx: PlanContext) -> Plan:
     if kind is not None or cur.peek_word("INDEX"):
         cur.expect_word("INDEX")
         name = cur.expect_ident()
-        index_type = parse_index_type(cur)
+        using = parse_index_type(cur)
         cur.expect_word("ON")
         alter = AlterSpec(*cur.expect_name())
-        alter.add("add key", key=parse_key_parts(cur, kind or "KEY", name, index_type))
+        alter.add("add key", key=parse_key_parts(cur, kind or "KEY", name, using))
         return _plan_index_change(cur, plan_ctx, alter)
     raise _unknown_object_error(cur, "CREATE")
 

@@ -7,9 +7,9 @@ import re
 
 from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.declared_collations import has_declared_collation
-from aurora_mysql.catalog.index_types import has_declared_type
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Check, Column, ForeignKey, Index, Table, View
 from aurora_mysql.catalog.partitions import MAXVALUE, Partition, Partitioning
+from aurora_mysql.catalog.shown_attributes import get_written_check, is_declared_btree
 from aurora_mysql.catalog.timestamp_default import local_default
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.catalog.values.multi_valued import element_type_text, is_multi_valued
@@ -175,7 +175,7 @@ def index_line(index: Index, table: Table, *, for_mariadb: bool = False, is_ansi
     else:
         kind = "UNIQUE " if index.declared_unique else f"{index.kind} " if index.kind in ("FULLTEXT", "SPATIAL") else ""
         text = f"{kind}KEY {backtick(index.name)} {columns}"
-    if has_declared_type(table, index) and not is_ansi:
+    if is_declared_btree(table, index) and not is_ansi:
         text += " USING BTREE"
     if index.comment and not is_ansi:
         text += f" COMMENT {quote_string(index.comment)}"
@@ -218,7 +218,7 @@ def create_table_text(
     only_mysql = ""
     for check in table.checks if table.temporary else table.checks_by_name:
         enforced = "" if check.enforced else " /*!80016 NOT ENFORCED */"
-        condition = expression_text(check.expression, for_mariadb=for_mariadb)
+        condition = expression_text(get_written_check(table, check), for_mariadb=for_mariadb)
         line = f"CONSTRAINT {backtick(check.name)} CHECK ({condition}){enforced}"
         if check in column_checks.values():
             only_mysql += f"\n  /*!80016 , {line} */"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, ForeignKey
+from aurora_mysql.catalog.shown_attributes import get_written_check
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.visibility import Visibility
 from aurora_mysql.sql.context.services import NO_FILTER, InstanceServices, ObjectFilter, SystemTable
@@ -67,7 +68,7 @@ def _referential_constraints(
 
 def _checks(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     return [
-        ("def", t.database, c.name, escape_expression(expression_text(c.expression)))
+        ("def", t.database, c.name, escape_expression(expression_text(get_written_check(t, c))))
         for t in visible_tables(ctx, services)
         for c in t.checks_by_name
     ]

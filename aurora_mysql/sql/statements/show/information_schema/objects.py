@@ -9,6 +9,7 @@ from aurora_mysql.catalog.collations.charsets import CHARSETS
 from aurora_mysql.catalog.histograms import read_histograms
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Column, ColumnType, Table
 from aurora_mysql.catalog.partitions import Partitioning
+from aurora_mysql.catalog.shown_attributes import has_disabled_keys
 from aurora_mysql.catalog.type_names import INTEGER_DIGITS
 from aurora_mysql.catalog.values.converters import TEXT_BYTES
 from aurora_mysql.redo.record import Row
@@ -234,6 +235,7 @@ _BOUNDING_BOX_BYTES = 32
 def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[str], bool]) -> Iterator[Row]:
     """Yield NON_UNIQUE and the columns INDEX_NAME to EXPRESSION of STATISTICS for each visible key part."""
     for index in table.indexes:
+        state = "disabled" if has_disabled_keys(table) and not index.declared_unique else ""
         for number, part in enumerate(index.parts, 1):
             column = table.column(part.column)
             functional = column is not None and column.name.startswith(FUNCTIONAL_PREFIX)
@@ -244,7 +246,7 @@ def statistics_rows(table: Table, sizes: TableSizes, may_see_column: Callable[[s
             yield (
                 0 if index.declared_unique else 1, index.name, number, None if functional else part.column, order,
                 sizes.estimate_cardinality(table, index, number), length, None,
-                "YES" if column is not None and column.nullable else "", index.shown_kind, "", index.comment,
+                "YES" if column is not None and column.nullable else "", index.shown_kind, state, index.comment,
                 "YES" if index.visible else "NO",
                 escape_expression(key_expression_text(column)) if functional and column is not None else None,
             )  # fmt: skip

@@ -6,6 +6,7 @@ from collections import Counter
 from typing import Any
 
 from aurora_mysql.catalog.account_controls import DEFAULT_LIFETIME, read_controls
+from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.services import InstanceServices, Rows, SystemTable
 from aurora_mysql.sql.context.session import SessionContext
@@ -108,6 +109,10 @@ PERFORMANCE_SCHEMA: dict[str, SystemTable] = {
 }  # fmt: skip
 
 
+#: In mysql.user, the privileges for roles are apart from the others.
+_ROLES_START = PRIVILEGE_COLUMNS.index("Create_role")
+
+
 def _users(ctx: SessionContext, services: InstanceServices) -> list[Row]:
     catalog = services.engine.catalog
     rows = []
@@ -116,11 +121,11 @@ def _users(ctx: SessionContext, services: InstanceServices) -> list[Row]:
         changed_s, lifetime_days = controls.password_changed_s, controls.lifetime_days
         privileges = privilege_flags(catalog.grants.get((user.user, user.host, "", "")), PRIVILEGE_COLUMNS)
         rows.append(
-            (user.host, user.user, *privileges, "ANY" if user.require_ssl else "", 0, 0,
+            (user.host, user.user, *privileges[:_ROLES_START], "ANY" if user.require_ssl else "", b"", b"", b"", 0, 0,
              controls.max_connections_per_hour, controls.max_user_connections, user.plugin, user.auth_string,
              "Y" if user.password_expired else "N", utc_datetime(changed_s * 1_000_000) if changed_s else None,
              None if lifetime_days == DEFAULT_LIFETIME else lifetime_days, "Y" if user.locked else "N",
-             format_user_attributes(controls))
+             *privileges[_ROLES_START:], None, None, None, format_user_attributes(controls))
         )  # fmt: skip
     return rows
 
@@ -132,11 +137,14 @@ MYSQL: dict[str, SystemTable] = {
     **grants.MYSQL,
     **time_zones.MYSQL,
     "user": SystemTable(
-        columns_of("Host", "User", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS), "ssl_type",
+        columns_of("Host", "User", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS[:_ROLES_START]), "ssl_type",
+                   *((name, ColumnType("blob")) for name in ("ssl_cipher", "x509_issuer", "x509_subject")),
                    ("max_questions", bigint()), ("max_updates", bigint()), ("max_connections", bigint()),
                    ("max_user_connections", bigint()), "plugin", ("authentication_string", longtext()),
                    "password_expired", ("password_last_changed", datetime_type()), ("password_lifetime", integer()),
-                   "account_locked", ("User_attributes", longtext())),
+                   "account_locked", *(f"{name}_priv" for name in PRIVILEGE_COLUMNS[_ROLES_START:]),
+                   ("Password_reuse_history", integer()), ("Password_reuse_time", integer()),
+                   "Password_require_current", ("User_attributes", longtext())),
         _users,
     ),
     "rds_configuration": SystemTable(

@@ -13,6 +13,7 @@ SETUP = (
     "CREATE VIEW peak AS SELECT MAX(price) price FROM item",
     "CREATE TABLE rule (n INT CHECK (n > 0))",
     "CREATE TABLE tally (n INT)",
+    "CREATE TABLE link (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES link (id))",
 )
 
 
@@ -33,6 +34,7 @@ def connection(tmp_path_factory):
         ("SELECT id FROM cheap USE INDEX (tax)", [1176]),
         (f"RENAME TABLE rule TO {'r' * 62}", [1059]),
         ("ALTER TABLE tally MODIFY n CHAR(20), ALGORITHM = INPLACE", [1846]),
+        ("ALTER TABLE link RENAME COLUMN up TO parent, ALGORITHM = COPY", [1846]),
         ("CREATE TABLE a (author CHAR(99) DEFAULT (USER()))", [3770]),
         ("CREATE TABLE b (x INT DEFAULT (y), y INT DEFAULT (2 + 2))", [3767]),
         ("CREATE TABLE c (name VARCHAR(200) UNIQUE) ROW_FORMAT = COMPACT", [1071]),
