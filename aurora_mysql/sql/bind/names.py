@@ -7,6 +7,7 @@ from typing import Any, cast
 
 from sqlglot import exp
 
+from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.column_names import unparenthesized_name
 from aurora_mysql.sql.bind.context import BindContext
@@ -37,6 +38,8 @@ def find_column(context: BindContext, node: exp.Column, scope: Scope) -> tuple[R
                 column = current.find(bare, node.table, node.db)
                 # This fallback applies only to derived tables, not to tables and views.
                 column = None if column and column.relation and column.relation.database else column
+            if column is None and node.name.lower() == "_rowid":
+                column = _find_row_id(node, current)
         finally:
             current.clause = clause
         if column is not None:
@@ -46,6 +49,16 @@ def find_column(context: BindContext, node: exp.Column, scope: Scope) -> tuple[R
             return column, current
         current = None if current.barrier else current.parent
     return None
+
+
+def _find_row_id(node: exp.Column, scope: Scope) -> RelationColumn | None:
+    """Return the column that ``_rowid`` stands for: the key of the named or only table, if that is one integer."""
+    named = [one for one in scope.relations if node.table.lower() in ("", one.alias.lower())]
+    table = named[0].table if len(named) == 1 else None
+    if table is None or table.key_index is None or len(table.key_columns) > 1:
+        return None
+    key = table.columns[table.key_positions[0]]
+    return scope.find(key.name, named[0].alias, node.db) if key.type.name in INTEGER_BITS else None
 
 
 def is_bound_value(context: BindContext, node: exp.Expression) -> bool:

@@ -76,6 +76,8 @@ class Grouping:
     terms: tuple[OrderTerm, ...] = ()
     #: The items that are columns.
     columns: dict[RelationColumn, GroupKey] = field(default_factory=dict)
+    #: With ROLLUP, the keys that repeat an earlier one for another select item, by the position of that item.
+    repeated: dict[int, GroupKey] = field(default_factory=dict)
     #: The columns that are functionally dependent on the grouped ones.
     determined: set[RelationColumn] = field(default_factory=set)
     #: Returns further determined columns, by more expensive rules (see `functional_dependencies`).

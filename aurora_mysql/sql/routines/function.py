@@ -10,7 +10,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from aurora_mysql.catalog.model import Catalog, ColumnType, View
-from aurora_mysql.catalog.stored_programs import Routine
+from aurora_mysql.catalog.stored_programs import Routine, Trigger
 from aurora_mysql.catalog.values.zero_date import ZeroDate, encode_zero_date
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
@@ -100,6 +100,22 @@ def is_pure(routine: Routine, catalog: Catalog) -> bool:
 def user_variables_of(routine: Routine, catalog: Catalog) -> set[str]:
     """Return the lower-case names of the user variables that the function, or a function that it calls, mentions."""
     return {name for body in _walk_bodies(routine, catalog) for name in body.variables}
+
+
+@lru_cache(maxsize=1024)
+def find_assigned_variables(trigger: Trigger) -> frozenset[str]:
+    """Return the lower-case names of the user variables that the trigger's own statements may assign."""
+    mode = parse_sql_mode(trigger.creation.sql_mode)
+    tokens = tokenize(escape_backslashes(trigger.body, mode), ansi_quotes=SqlMode.ANSI_QUOTES in mode)
+    names, is_in_list = set[str](), False
+    for index, token in enumerate(tokens):
+        if token.kind != "uservar":
+            is_in_list = token.upper == "INTO" or (is_in_list and _is_op(tokens, index, ","))
+            continue
+        starts_item = index > 0 and (tokens[index - 1].upper == "SET" or _is_op(tokens, index - 1, ","))
+        if is_in_list or _is_op(tokens, index + 1, ":=") or (starts_item and _is_op(tokens, index + 1, "=")):
+            names.add(str(token.value).lower())
+    return frozenset(names)
 
 
 class _Body(NamedTuple):

@@ -88,6 +88,7 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
             raise mysql_error(1064, part, 1)
     group = Grouping(BoundGrouping(rollup=bool(clause.args.get("rollup"))))
     scope.clause = "group statement"
+    named: set[str | None] = {None}
     for item in clause.expressions:
         target = _resolve_item(context, unwrap_scalar(item), scope)
         if contains_aggregate(target) or contains_window(target):
@@ -101,7 +102,13 @@ def _bind_group_by(binder: Binder, node: exp.Select, scope: Scope) -> Grouping:
         finally:
             context.pinning -= 1
         context.pin_literals(target)
-        _add_key(group, normalize_names(target, scope), e, scope.block)
+        normalized = normalize_names(target, scope)
+        position = _find_item_position(target, normalized, scope) if group.rollup else None
+        # As in MySQL, equal select items are separate keys if their names differ.
+        item_name = None if position is None else scope.entries[position][1].lower()
+        is_repeated = item_name not in named and any(other == normalized for other, _ in group.nodes)
+        _add_key(group, normalized, e, scope.block, position if is_repeated else None)
+        named.add(item_name)
     columns = {column for key in group.bound.keys if (column := strip_conversions(key).origin) is not None}
     group.determined = _find_closure(scope, columns, _list_equal_pairs(node, scope, outer=True))
     if len(group.nodes) > 1 and not group.rollup:
@@ -145,15 +152,33 @@ def _get_select_item(scope: Scope, position: int) -> exp.Expression:
     return exp.column(column.name, column.relation.alias, column.relation.database or None, quoted=True)
 
 
-def _add_key(group: Grouping, item: exp.Expression | RelationColumn, e: BoundExpr, block: tree.Block) -> None:
+def _find_item_position(
+    target: exp.Expression, normalized: exp.Expression | RelationColumn, scope: Scope
+) -> int | None:
+    """Return the position of the select item that an item of GROUP BY stands for, once resolved to `target`."""
+    matches = [
+        (item is not target, not (isinstance(target, exp.Column) and name.lower() == target.name.lower()), position)
+        for position, (item, name, column) in enumerate(scope.entries)
+        if (column if item is None else normalize_names(item, scope)) == normalized
+    ]
+    return min(matches)[-1] if matches else None
+
+
+def _add_key(
+    group: Grouping, item: exp.Expression | RelationColumn, e: BoundExpr, block: tree.Block, repeated_at: int | None
+) -> None:
+    """Add a key. If it repeats another, `repeated_at` may give the select item that is rolled up with it alone."""
     t = derive_displayed_type(e.type)
     value = to_displayed(get_row_form(e))
     group.terms += (make_group_term(relabel(value, t)),)
-    # With ROLLUP, a repeated key keeps its value until its first occurrence is rolled up.
-    number = next((key.number for other, key in group.nodes if other == item), len(group.nodes))
+    number = len(group.nodes)
+    if repeated_at is None:  # The key keeps its value until its first occurrence is rolled up.
+        number = next((key.number for other, key in group.nodes if other == item), number)
     key = GroupKey("group_key", t, (e,), block=block, number=number, has_literals=e.has_literals)
     key.row_form = tree.RollupKey(t, block=block, number=number) if group.rollup else value
-    if e.origin is not None:
+    if repeated_at is not None:
+        group.repeated[repeated_at] = key
+    elif e.origin is not None:
         group.columns[e.origin] = key
         if t is e.type:
             key.name, key.origin = e.name, e.origin

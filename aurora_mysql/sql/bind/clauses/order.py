@@ -19,6 +19,7 @@ from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.analysis import is_same_value
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
+from aurora_mysql.sql.bound_tree.groups import GroupKey
 from aurora_mysql.sql.bound_tree.queries import BoundQuery, SortedQuery, SortKey
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.relations import Relation, RelationColumn
@@ -49,10 +50,18 @@ def bind_order(
         if is_distinct and position is None and not any(is_equivalent(item, e) for item, _ in items):
             if (position := _find_same_text(binder.context, node, scope)) is None:
                 from_items = _try_bind_from_items(binder, node, scope, items, len(keys) + 1)
+                if _reads_rolled_up_expression(e, scope):
+                    from_items = None
             else:
                 e = items[position][0]
         keys.append(SortKey(e, bool(ordered.args.get("desc")), position, from_items))
     return keys
+
+
+def _reads_rolled_up_expression(e: BoundExpr, scope: Scope) -> bool:
+    """Return True if `e` has an expression of GROUP BY that ROLLUP can make NULL while its columns have values."""
+    has_rollup = scope.group is not None and scope.group.rollup
+    return has_rollup and any(isinstance(part, GroupKey) and part.origin is None for part in e.walk())
 
 
 def make_order_terms(keys: Sequence[SortKey]) -> tuple[tree.OrderTerm, ...]:

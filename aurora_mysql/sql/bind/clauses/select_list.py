@@ -68,6 +68,7 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
     has_window = any(map(contains_window, node.expressions))
     is_stored = context.plan_ctx.stores_values and node is queries.top
     is_exact = bool(node.meta.get("merged") or node.meta.get(EXACT)) or is_stored
+    repeated = {} if scope.group is None else scope.group.repeated
     for number, (item, name, column) in enumerate(scope.entries, 1):
         scope.item_number = number
         if item is None:
@@ -77,9 +78,11 @@ def bind_items(queries: QueryBinder, node: exp.Select, scope: Scope) -> tuple[li
             e = bind_column(context, column)
             scope.has_ungrouped_reads |= scope.group is None
             e = read_branch_text(e, column) if scope.group is None else check_grouping(e, scope)
+            e = repeated.get(number - 1, e)
             out = describe_item(name, e, merged=is_exact)
         else:
             e, is_column = queries.binder.bind(item, scope), isinstance(item, exp.Column)
+            e = repeated.get(number - 1, e)
             origin = e.origin.relation if is_column and e.origin is not None else None
             if (
                 origin is not None

@@ -114,7 +114,10 @@ def _find_rollup_keys(node: exp.Expression, scope: Scope) -> list[int]:
         matches = next((item for item in named if item in grouped), None)
         if matches is None:
             raise mysql_error(1210, "GROUPING function") if argument.is_int else mysql_error(3602, position)
-        numbers.append(grouped.index(matches))
+        # An alias may name a key that repeats an earlier one.
+        aliased = None if named[0] in grouped else candidates[1]
+        own = (key for at, key in scope.group.repeated.items() if aliased and scope.entries[at][0] is aliased)
+        numbers.append(next((key.number for key in own), grouped.index(matches)))
     return numbers
 
 

@@ -23,6 +23,9 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
             key = "CAST(NULL AS VARCHAR)"
         elif grouping.rollup and all(part.origin is None for part in node.walk()):
             key = f"coalesce({key}, NULL)"  # DuckDB takes a bare literal for a position
+        is_repeated = grouping.rollup and item.number == len(group.keys) and key in group.keys
+        while is_repeated and key in group.keys:
+            key = f"coalesce({key}, NULL)"  # DuckDB rolls up equal expressions together
         is_collated = e.type.kind == "string" and is_ci(e.type.collation)
         value = with_sql(item, key, collated=e.collated or is_collated)
         if e.utc_sql and not grouping.rollup:
@@ -40,7 +43,7 @@ def lower_group_by(lowering: Lowering, block: Block, grouping: BoundGrouping) ->
             group.totals_order += [SortTerm(f"GROUPING({key})"), SortTerm(sort_key(group.values[-1]))]
         if not (is_redundant := node.origin in grouping.redundant):
             listed.append(key)
-        if node.origin is not None:
+        if node.origin is not None and not is_repeated:
             has_spellings = e.collated and is_collated and e.one_case is None and not grouping.rollup
             reads_first = is_redundant or has_spellings or needs_group_key(e)
             group.columns[node.origin] = with_sql(item, first, collated=e.collated) if reads_first else value

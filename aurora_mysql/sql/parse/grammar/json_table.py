@@ -15,9 +15,16 @@ def parse_json_table(grammar: ExpressionGrammar) -> Node:
     grammar.expect("JSON_TABLE", "(")
     document = grammar.expression()
     grammar.expect(",")
-    node = make_node(exp.JSONTable, this=document, path=grammar.literal(STRING), schema=_parse_columns(grammar))
+    node = make_node(exp.JSONTable, this=document, path=_parse_text(grammar), schema=_parse_columns(grammar))
     grammar.expect(")")
     return node
+
+
+def _parse_text(cursor: GrammarCursor) -> Node:
+    """Consume a path or a default. The statement's text is already decoded, so an introducer of UTF-8 has no effect."""
+    if cursor.peek() == STRING and cursor.symbol.upper() in ("_UTF8", "_UTF8MB3", "_UTF8MB4"):
+        cursor.advance()
+    return cursor.literal(STRING)
 
 
 def _parse_columns(cursor: GrammarCursor) -> Node:
@@ -28,7 +35,7 @@ def _parse_columns(cursor: GrammarCursor) -> Node:
 def _parse_column(cursor: GrammarCursor) -> Node:
     if cursor.peek() in ("PATH", STRING) and cursor.accept("NESTED"):
         cursor.accept("PATH")
-        return make_node(exp.JSONColumnDef, path=cursor.literal(STRING), nested_schema=_parse_columns(cursor))
+        return make_node(exp.JSONColumnDef, path=_parse_text(cursor), nested_schema=_parse_columns(cursor))
     name = cursor.name()
     if cursor.accept("FOR", "ORDINALITY"):
         return make_node(exp.JSONColumnDef, this=name, ordinality=True)
@@ -46,9 +53,9 @@ def _parse_column(cursor: GrammarCursor) -> Node:
         cursor.refuse()
     column.args["exists"] = cursor.accept("EXISTS")
     cursor.expect("PATH")
-    column.args["path"] = cursor.literal(STRING)
+    column.args["path"] = _parse_text(cursor)
     while word := cursor.accept_any(("DEFAULT", "NULL", "ERROR")):
-        action = cursor.literal(STRING) if word == "DEFAULT" else exp.Var(this=word)
+        action = _parse_text(cursor) if word == "DEFAULT" else exp.Var(this=word)
         cursor.expect("ON")
         column.args["on_" + cursor.expect_any(("EMPTY", "ERROR")).lower()] = action
     return column

@@ -42,7 +42,7 @@ from aurora_mysql.sql.statements.dml.distinct_targets import (
 )
 from aurora_mysql.sql.statements.dml.earlier_assignments import EarlierAssignments
 from aurora_mysql.sql.statements.dml.safe_updates import check_safe_join
-from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, begin_stateful_write
+from aurora_mysql.sql.statements.dml.stateful_write import StatefulWrite, add_trigger_effects, begin_stateful_write
 from aurora_mysql.sql.statements.dml.target_check import is_write_source
 from aurora_mysql.sql.statements.dml.write_tables import filter_stored_relations
 from aurora_mysql.sql.statements.row_expressions.row_expression import RowExpression, unwrap_last_insert_id
@@ -199,7 +199,7 @@ def plan_update(ast: exp.Expression, plan_ctx: PlanContext, *, in_query: bool = 
     if not is_write_source(source):
         raise mysql_error(1288, source.alias, "UPDATE") if source.alias else unsupported("UPDATE of this target")
     extras: list[exp.Expression] = []
-    effects = Effects.try_find(ast, plan_ctx)
+    effects = add_trigger_effects(ast, Effects.try_find(ast, plan_ctx), plan_ctx)
     state = None if effects is None else begin_stateful_write(ast, source, effects)
     joins = source.args.get("joins") or []
     nodes = list(list_tables(source))

@@ -88,6 +88,8 @@ def _find_lock_rules(
 def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement | None, *, for_write: bool) -> Plan:
     """Plan a query. If it takes locks, it reads the newest rows of the tables that it locks."""
     clause, into = lock_clause_of(ast), take_into_names(ast)
+    if count_all := counts_all_rows(ast):
+        ast = unwrap(ast)  # The LIMIT inside bare parentheses is the outermost one.
     if into:
         ast.meta[EXACT] = True
     rules = _find_lock_rules(ast, clause, plan_ctx, for_write=for_write)
@@ -95,7 +97,6 @@ def _plan(ast: exp.Expression, plan_ctx: PlanContext, state: StatefulStatement |
     if rules is None and reads_no_rows(ast, plan_ctx):
         rules = LockRules(Lock(), Lock())  # InnoDB opens no read view for it
     latest = rules is not None
-    count_all = counts_all_rows(ast)
     is_plain = clause is None and not into and not latest and state is None
     if count_all and is_plain:
         ast.meta[COUNTED_LIMITS] = {name: ast.args.get(name) for name in ("limit", "offset")}

@@ -13,9 +13,9 @@ from aurora_mysql.sql.type_rules.result_coercion import to_user_variables
 
 
 def counts_all_rows(ast: exp.Expression) -> bool:
-    """Return True if the query, or the first branch of a set operation, has SQL_CALC_FOUND_ROWS."""
-    while isinstance(ast, exp.SetOperation):
-        ast = ast.this.unnest()
+    """Return True if the query, or the first SELECT in its parentheses and set operations, has SQL_CALC_FOUND_ROWS."""
+    while isinstance(ast, exp.SetOperation | exp.Subquery):
+        ast = ast.this
     return any(str(modifier).upper() == "SQL_CALC_FOUND_ROWS" for modifier in ast.args.get("operation_modifiers") or [])
 
 
