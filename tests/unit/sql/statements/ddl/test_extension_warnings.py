@@ -32,7 +32,6 @@ def connection(tmp_path_factory):
         ("DELETE FROM cheap WHERE price = (SELECT MIN(price) FROM item)", [1443]),
         ("UPDATE item SET price = (SELECT price FROM peak)", []),
         ("SELECT id FROM cheap USE INDEX (tax)", [1176]),
-        (f"RENAME TABLE rule TO {'r' * 62}", [1059]),
         ("ALTER TABLE tally MODIFY n CHAR(20), ALGORITHM = INPLACE", [1846]),
         ("ALTER TABLE link RENAME COLUMN up TO parent, ALGORITHM = COPY", [1846]),
         ("CREATE TABLE a (author CHAR(99) DEFAULT (USER()))", [3770]),
@@ -50,3 +49,8 @@ def test_a_star_without_visible_columns_is_an_error(connection):
     query(connection, "CREATE TABLE unseen (n INT INVISIBLE)")
     with pytest.raises(pymysql.Error, match="4028"):
         query(connection, "SELECT * FROM unseen")
+
+
+def test_rename_that_makes_a_constraint_name_too_long_is_refused(connection):
+    with pytest.raises(pymysql.Error, match="1059"):
+        query(connection, f"RENAME TABLE rule TO {'r' * 62}")
