@@ -53,24 +53,6 @@ def _keeps_distinct_rows(select: exp.Select, name: exp.Column) -> bool:
     )
 
 
-def _clear_inner_values(insert: exp.Expression, target: exp.Table, inserted: list[str], plan_ctx: PlanContext) -> None:
-    """Replace ``VALUES(c)`` by NULL where `c` is a column of a subquery's own table, into which nothing is inserted."""
-    conflict = insert.args["conflict"]
-    calls = [(node, find_values_argument(node)) for node in conflict.find_all(exp.Anonymous, exp.Values)]
-    nested = [(node, name) for node, name in calls if isinstance(name, exp.Column) and node.find_ancestor(exp.Query)]
-    if not nested:
-        return
-    names = Names(conflict, plan_ctx)
-    names.add_table(target)
-    add_row_alias(names, insert, inserted)
-    add_source_tables(names, insert)
-    for item in conflict.expressions:
-        names.bind(item.expression)
-    for node, column in [(node, names.find(name)) for node, name in nested]:
-        if column is not None and not any(column.relation is own for own in names.relations):
-            node.replace(exp.Null())
-
-
 class ProposedRow:
     """Rewrites the values of `insert` in place, over the columns of :meth:`build_input_table`.
 
@@ -88,7 +70,6 @@ class ProposedRow:
         conflict, alias = insert.args["conflict"], target.alias_or_name
         if insert.meta.get("row_alias") == alias:
             plan_ctx.warn_extension(mysql_error(1066, alias))
-        _clear_inner_values(insert, target, [column.name for column in inserted], plan_ctx)
         nodes = [node for item in conflict.expressions for node in item.expression.walk(prune=find_values_argument)]
         columns = [node for node in nodes if isinstance(node, exp.Column) and is_column_name(node)]
         if columns and (insert.meta.get("row_alias") or _find_readable_source(insert)):

@@ -64,13 +64,6 @@ WITH w AS (SELECT id FROM stock) (SELECT SQL_CALC_FOUND_ROWS id * 2 FROM w ORDER
 SELECT FOUND_ROWS();
 (SELECT SQL_CALC_FOUND_ROWS id FROM stock ORDER BY id LIMIT 1 FOR UPDATE);
 SELECT FOUND_ROWS();
--- VALUES() of a subquery's own column is NULL.
-INSERT INTO stock VALUES (1, 5) ON DUPLICATE KEY UPDATE amount = (SELECT price + VALUES(id) FROM prices);
-INSERT INTO stock VALUES (2, 5) ON DUPLICATE KEY UPDATE amount = (SELECT price + VALUES(stock.id) FROM prices);
-INSERT INTO stock VALUES (3, 5) ON DUPLICATE KEY UPDATE amount = (SELECT price + VALUES(amount) FROM prices);
-SELECT * FROM stock ORDER BY id;
-INSERT INTO stock SELECT 2, 6 FROM prices ON DUPLICATE KEY UPDATE amount = (SELECT IFNULL(VALUES(price), VALUES(amount)) FROM prices p);
-SELECT * FROM stock ORDER BY id;
 -- Each row of an UPDATE sees the variables that the triggers of earlier rows have assigned.
 CREATE TRIGGER stock_counter AFTER UPDATE ON stock FOR EACH ROW SET @step = @step + 1;
 SET @step = 100;
