@@ -105,8 +105,11 @@ class LoadSampler:
                 digest = self._find_digest(record, known, may_compute=time.thread_time() < until_s)
                 key = OTHER if digest is None else _add_statement(period, digest, record, session.account)
                 period.ages_s[session.wait.value] += record.latency_s
-            names = (clip_text(name, MAX_NAME_BYTES) for name in (session.database, session.user, session.host))
-            period.seconds[Activity(self._instance, session.wait.value, key, *names, blockers.find(session.id))] += 1
+            database, user, host = (
+                clip_text(it, MAX_NAME_BYTES) for it in (session.database, session.user, session.host)
+            )
+            blocker = blockers.find(session.id)
+            period.seconds[Activity(self._instance, session.wait.value, key, database, user, host, blocker)] += 1
             self.seconds[session.wait] += 1
         period.blockers = blockers.described
         self._take_deadlocks(period)

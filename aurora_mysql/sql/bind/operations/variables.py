@@ -116,7 +116,7 @@ def _stands_alone(node: exp.Parameter) -> bool:
     user = node.parent.parent if isinstance(node.parent, exp.Alias) else node.parent
     if isinstance(user, exp.Select):
         return user.parent is None
-    return user is not None and call_name(user) in _READS_CHARSET
+    return isinstance(user, exp.Expression) and call_name(user) in _READS_CHARSET
 
 
 @binds(exp.Placeholder)

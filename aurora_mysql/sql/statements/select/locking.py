@@ -91,7 +91,8 @@ def reads_no_rows(ast: exp.Expression, plan_ctx: PlanContext) -> bool:
         return False
     plan_ctx.pin_literals(test)
     left, right, *_ = *(int(one.this) for one in operands), 0
-    return (left == right) != isinstance(test, exp.EQ) and all(query is ast for query in ast.find_all(exp.Query))
+    has_subquery = any(node is not ast and isinstance(node, exp.Query) for node in ast.walk())
+    return (left == right) != isinstance(test, exp.EQ) and not has_subquery
 
 
 def find_rows_to_lock(ast: exp.Select, statement: BoundStatement, clause: LockClause) -> TargetQuery | None:

@@ -11,12 +11,12 @@ import pyarrow as pa
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.keys import Key, make_picker
-from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.engine.rowstore.lookup import IndexColumns
 from aurora_mysql.engine.rowstore.page_waits import read_cached
 from aurora_mysql.engine.rowstore.store_file import NEWEST
 from aurora_mysql.engine.rowstore.table_rows import TableRows
 from aurora_mysql.engine.time_slice import TimeSlice
+from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.statements.ddl.rows.batches import to_values
 
 #: The event loop searches for this many values at a time.
@@ -24,7 +24,7 @@ _VALUES_PER_SEARCH = 64
 
 
 async def prove_unique(
-    engine: Engine, ctx: Interruptible, table: Table, names: Sequence[str], values: pa.Table, *, are_stored: bool
+    engine: Engine, ctx: SessionContext, table: Table, names: Sequence[str], values: pa.Table, *, are_stored: bool
 ) -> bool:
     """Return True if no two rows of `table` share one of `values` in the columns `names`.
 
