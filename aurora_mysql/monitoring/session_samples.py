@@ -9,6 +9,7 @@ from aurora_mysql.core.types import NativeRecord, NativeState
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history.model import MAX_EXAMPLE_BYTES
+from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.statement_record import RunningStatement, StatementRecord
@@ -78,6 +79,8 @@ def _describe_python(ctx: SessionContext, wait: Wait, running: RunningStatement 
 def describe_unfinished(ctx: SessionContext, running: RunningStatement) -> StatementRecord:
     """Return the record of a running statement, whose text and digest reveal no password even if it proves invalid."""
     record = describe_running(ctx, running)
+    if record.python_reason is PythonReason.NOT_CACHED:  # only the statement's end shows the real reason
+        record = record._replace(python_reason=None)
     if running.shape is not None:  # it has been parsed before
         return record
     short = record.shorten(MAX_EXAMPLE_BYTES)

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.load_history.model import Statement, rank
 from aurora_mysql.load_history.report import Contributor, Report, TopBlocker, TopStatement, TopWait
 from aurora_mysql.load_history.summary import Summary
@@ -13,8 +14,23 @@ from aurora_mysql.query_logs.escaping import escape_line
 from aurora_mysql.util.display import compact_digest, format_ms, format_seconds, format_time
 
 _WIDTH_CHARS, _BAR_CHARS, _DIGEST_CHARS = 120, 40, 12
-#: The waits get these in the order of their load.
-_BAR_MARKS = "#=+:o*x.%~@&"
+#: A wait has the same mark in every chart.
+_BAR_MARKS: dict[str, str] = {
+    Wait.CPU: "#",
+    Wait.PLANNING: "p",
+    Wait.DUCKDB: "D",
+    Wait.ROW_LOCK: "R",
+    Wait.METADATA_LOCK: "M",
+    Wait.NAMED_LOCK: "N",
+    Wait.COMMIT: "c",
+    Wait.THROTTLING: "t",
+    Wait.DISK_READ: "d",
+    Wait.CLIENT: ">",
+    Wait.READER: "r",
+    Wait.SLEEP: "z",
+}
+#: A line of the chart names its largest wait, and those with at least this share.
+_MIN_NAMED_SHARE = 0.15
 _INDENT = " " * 6
 
 
@@ -44,7 +60,7 @@ def format_report(summary: Summary, report: Report) -> str:
 
 
 def _draw_chart(summary: Summary, report: Report) -> Iterator[str]:
-    marks = {it.load.name: _BAR_MARKS[number % len(_BAR_MARKS)] for number, it in enumerate(report.waits)}
+    marks = {it.load.name: _BAR_MARKS.get(it.load.name, "?") for it in report.waits}
     steps = [{wait: summary.points[wait][index] for wait in marks} for index in range(len(summary.grid.times_s))]
     scale = _BAR_CHARS / max(1.0, *(sum(step.values()) for step in steps))
     for time_s, step in zip(summary.grid.times_s, steps, strict=True):
@@ -52,10 +68,12 @@ def _draw_chart(summary: Summary, report: Report) -> Iterator[str]:
         for wait, load in step.items():
             total += load
             bar = bar.ljust(round(total * scale), marks[wait])
-        largest = rank(step)[0][0] if total else ""
-        yield f"  {format_time(time_s)} {total:7.2f} |{bar:<{_BAR_CHARS}}| {largest}".rstrip()
+        named = [
+            wait for wait, load in rank(step) if load and load >= min(_MIN_NAMED_SHARE * total, max(step.values()))
+        ]
+        yield f"  {format_time(time_s)} {total:7.2f} |{bar:<{_BAR_CHARS}}| {', '.join(named)}".rstrip()
     if marks:
-        yield "  " + "   ".join(f"{mark} {wait}" for wait, mark in marks.items())
+        yield "  " + "   ".join(f"[{mark}] {wait}" for wait, mark in marks.items())
 
 
 def _format_row(load: Contributor, text: str) -> str:
@@ -100,7 +118,11 @@ def _format_blocker(blocker: TopBlocker) -> Iterator[str]:
         f"connection {it.connection_id}, {it.user}@{it.host}" if it.connection_id else "a transaction without a session"
     )
     yield _format_row(blocker.load, f"{name} on {it.instance}")
-    age = "" if it.transaction_age_s is None else f" Its transaction became {format_seconds(it.transaction_age_s)} old."
+    age = (
+        ""
+        if it.transaction_age_s is None
+        else f" Its transaction had been open for {format_seconds(it.transaction_age_s)}."
+    )
     yield from _wrap(f"It was {blocker.state}.{age}")
     yield from _wrap(f"From {format_time(it.first_seen_s)} to {format_time(it.last_seen_s)}, it blocked {it.lock}.")
     if it.statement:

@@ -113,7 +113,9 @@ def program_context(
     if ctx.programs.count(name) > max_recursion:
         raise mysql_error(1456, max_recursion, program)
     if len(ctx.programs) >= _MAX_DEPTH:
-        raise mysql_error(1456, _MAX_DEPTH, program)
+        raise MySQLError(
+            1456, "HY000", f"Recursive limit {_MAX_DEPTH} (of all nested programs) was exceeded for routine {program}"
+        )
     user, roles = ctx.user, ctx.roles
     if as_definer:
         account, _, host = creation.definer.rpartition("@")
