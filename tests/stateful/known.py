@@ -6,6 +6,7 @@ cause: no rule may accept a violated invariant, and none may accept different ro
 
 from __future__ import annotations
 
+import ast
 import re
 from collections.abc import Callable
 from typing import NamedTuple
@@ -85,6 +86,19 @@ def _reserves_unused_ids(d: Difference) -> object:
     return d.aspect is Aspect.COUNTER and (d.theirs.error or d.waited_on or unknown_count or reloads)
 
 
+def _reloads_failed_id(d: Difference) -> bool:
+    """Match a counter that InnoDB moves past the explicit id of a failed row, when a session opens the table."""
+    if d.aspect is not Aspect.COUNTER:
+        return False
+    ours, theirs = map(ast.literal_eval, d.detail.split(", reference "))
+    return all(
+        theirs[name] == next_id + 1
+        and any(re.match(rf"INSERT INTO {name} .*\b{next_id}\b", step.sql) for step in d.transcript)
+        for name, next_id in ours.items()
+        if theirs[name] != next_id
+    )
+
+
 def _skips_uncommitted_row(d: Difference) -> bool:
     """Match a scan at READ COMMITTED that ran before another transaction's commit, where MySQL waited for it."""
     setting = Step(d.step.session, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
@@ -144,7 +158,7 @@ def _counts_unchanged_upsert(d: Difference) -> object:
     """Match an upsert for which MySQL counts more rows. The rows themselves are still compared."""
     is_higher = _is(Aspect.AFFECTED, "DUPLICATE KEY UPDATE")(d) and d.theirs.affected > d.ours.affected
     assigns_null = re.search(r"NULL.*DUPLICATE KEY UPDATE.*VALUES\(", d.step.sql) and _has_run(d, " SET(")
-    return is_higher and (assigns_null or re.search(r"KEY UPDATE (\w+) = .*\.\1\b", d.step.sql))
+    return is_higher and (assigns_null or re.search(r"KEY UPDATE (\w+) = (NULL\b|.*\.\1\b)", d.step.sql))
 
 
 KNOWN = (
@@ -153,6 +167,7 @@ KNOWN = (
     Known("wider-locks", _is(Aspect.EXTRA_WAIT), diverges=False),
     Known("read-committed-scans", _skips_uncommitted_row),
     Known("auto-increment-gaps", _reserves_unused_ids, diverges=False),
+    Known("auto-increment-gaps", _reloads_failed_id, diverges=False),
     Known("default-id-in-zero-mode", _inserts_default_id),
     Known("between-bounds-in-other-case", _has_bounds_that_differ_in_case),
     Known("identical-replace-count", _is(Aspect.AFFECTED, "^REPLACE"), diverges=False),
@@ -174,6 +189,7 @@ KNOWN = (
     Known("swapped-parent-columns", _checks_swapped_parent),
     Known("rebuild-row-counts", _is(Aspect.AFFECTED, "^ALTER"), diverges=False),
     Known("incompatible-foreign-key-columns", _accepted(1215, 1830, 1832, 1833, 3733, 3780)),
+    Known("virtual-primary-key", _accepted(3106, pattern="PRIMARY KEY")),
     Known("nondeterministic-checks", _accepted(3818, 3823, 3959)),
     Known("replace-through-filtered-view", _accepted(3059)),
     Known("insert-through-computed-view", _accepted(1471)),
