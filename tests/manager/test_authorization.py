@@ -19,7 +19,13 @@ pytestmark = pytest.mark.cluster
 
 UNSIGNED_CODES = ("MissingAuthenticationToken", "MissingAuthenticationTokenException")
 WRONG_SIGNATURE_CODES = ("SignatureDoesNotMatch", "InvalidSignatureException")
-DENIED_CODES = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "AuthorizationError")
+DENIED_CODES = (
+    "AccessDenied",
+    "AccessDeniedException",
+    "UnauthorizedOperation",
+    "AuthorizationError",
+    "NotAuthorizedException",
+)
 #: As in AWS, anyone with valid credentials may ask who they are.
 OPEN_ACTIONS = {("sts", "GetCallerIdentity")}
 

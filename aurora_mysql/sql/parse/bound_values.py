@@ -153,7 +153,7 @@ def bind(statement: Statement, values: Sequence[Value], *, marks_numbers: bool =
     )
     positions = frozenset(index for index, (kind, _) in statement.literals.items() if kind == "p")
     bound = Statement(text, tokens, literals, statement.type, bound_positions=positions, hints=statement.hints)
-    bound.numeric_placeholders = frozenset(numeric)
+    bound.numeric_placeholders, bound.written = frozenset(numeric), statement.written
     return bound
 
 
