@@ -339,7 +339,7 @@ def test_comparison_names_the_definitions_that_differ(pair: Pair) -> None:
         """USE shop; CREATE TABLE c (id INT PRIMARY KEY, n INT, CHECK (n != -1), FOREIGN KEY (n) REFERENCES u (id));
         CREATE TABLE o (a INT, b INT); CREATE FUNCTION f(x INT) RETURNS INT DETERMINISTIC RETURN x + 1;
         CREATE VIEW same AS SELECT f(id) x, UCASE(e) y FROM u WHERE id > 2 * 3;
-        CREATE VIEW rewritten AS SELECT id FROM u WHERE NOT EXISTS (SELECT 1 FROM o);
+        CREATE VIEW rewritten AS SELECT id FROM u WHERE WEEKOFYEAR(e) = 1;
         CREATE VIEW v AS SELECT 1 + 2 * id AS x FROM u;
         CREATE TRIGGER g1 BEFORE INSERT ON u FOR EACH ROW SET NEW.e = 'a';
         CREATE TRIGGER g2 BEFORE INSERT ON u FOR EACH ROW PRECEDES g1 SET NEW.e = 'b';
