@@ -80,7 +80,8 @@ def definition(cluster: Cluster, name: str) -> Any:
         return sorted(grant for (grant,) in query_as(cluster, "admin", f"SHOW GRANTS FOR {what}"))
     if kind in PROGRAMS:
         return query_as(cluster, "admin", f"SHOW CREATE {kind} shop.{what}")[0][PROGRAMS[kind]]
-    return query_as(cluster, "admin", f"SHOW CREATE TABLE {quoted(name)}")[0][1]
+    # As in MySQL, a view's names have no database only if that is the current one.
+    return query_as(cluster, "admin", f"USE `{name.partition('.')[0]}`", f"SHOW CREATE TABLE {quoted(name)}")[0][1]
 
 
 def normalize_definition(seen: Any) -> Any:
