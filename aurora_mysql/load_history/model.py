@@ -28,7 +28,7 @@ _FORMAT = 1
 
 
 class Activity(NamedTuple):
-    """What some sessions were doing. `statement` and `blocker` are keys in their period, OTHER, or '' for none."""
+    """Describes what sessions were doing. `statement` and `blocker` are keys in their period, OTHER, or '' for none."""
 
     instance: str
     wait: str
