@@ -107,7 +107,7 @@ def test_a_missing_index_shows_with_its_plan(cluster, user, connect):
     assert statement["load"]["name"] == digest and "DuckDB" in statement["load"]["waits"]
     assert dict(zip(report["plan"]["columns"], report["plan"]["rows"][0], strict=True))["type"] == "ALL"
     cluster.query(f"REVOKE SELECT ON *.* FROM {user}")
-    assert "There is no plan: ERROR 1142" in run_command(cluster, "--statement", digest)
+    assert "There is no plan: ERROR 1142" in run_command(cluster, "--since", "5m", "--statement", digest)
 
 
 def test_a_metadata_lock_leads_through_alter_table_to_the_idle_transaction(cluster, user, connect):
