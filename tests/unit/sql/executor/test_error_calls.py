@@ -8,11 +8,14 @@ from collections.abc import Iterator
 
 from aurora_mysql.errors import ERRORS
 from tests.support.cluster import ROOT
+from tests.support.prepare import CRATE
 
 
 def find_error_calls() -> Iterator[tuple[str, int, int | None]]:
     """Yield each call's location, error number and argument count (None if the arguments are unpacked)."""
     for path in (*(ROOT / "aurora_mysql").rglob("*.py"), *(ROOT / "replicas").rglob("*.py")):
+        if path.is_relative_to(ROOT / CRATE):  # the upgrade tests install earlier releases there
+            continue
         source = path.read_text()
         for node in ast.walk(ast.parse(source)) if "mysql_error" in source else ():
             if not isinstance(node, ast.Call) or getattr(node.func, "id", "") != "mysql_error" or not node.args:
