@@ -63,6 +63,9 @@ class Variables:
     def get(self, name: str, ctx: SessionContext) -> Any:
         return dict(self.all("SESSION", ctx)).get(name)
 
+    def session_value(self, name: str, ctx: SessionContext) -> Any:
+        return {"transaction_isolation": "REPEATABLE-READ"}[name]
+
     def global_value(self, name: str) -> Any:
         return {"performance_schema": True, "innodb_online_alter_log_max_size": 1 << 20}[name]
 
