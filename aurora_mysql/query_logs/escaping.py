@@ -6,8 +6,10 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 
-from aurora_mysql.sql.parse.tokens.lenient_tokens import SLICE_CHARS
 from aurora_mysql.util.gil import yield_gil
+
+#: A long text is escaped in parts of this size, between which other threads can run.
+_SLICE_CHARS = 16_384
 
 _UNSAFE_IN_NAME = re.compile(r"[^\w.$%:/+-]")
 
@@ -55,10 +57,10 @@ def _escape_character(code: int) -> str:
 
 def encode_entry(before: str, text: str, escape: Callable[[str], str], after: str) -> bytes:
     """Return the UTF-8 bytes of the escaped `text` between `before` and `after`."""
-    if len(text) <= SLICE_CHARS:
+    if len(text) <= _SLICE_CHARS:
         return f"{before}{escape(text)}{after}".encode()
     parts = [before.encode()]
-    for start in range(0, len(text), SLICE_CHARS):
-        parts.append(escape(text[start : start + SLICE_CHARS]).encode())
+    for start in range(0, len(text), _SLICE_CHARS):
+        parts.append(escape(text[start : start + _SLICE_CHARS]).encode())
         yield_gil()
     return b"".join((*parts, after.encode()))

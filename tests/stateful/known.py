@@ -88,7 +88,7 @@ def _reserves_unused_ids(d: Difference) -> object:
 
 def _reloads_failed_id(d: Difference) -> bool:
     """Match a counter that InnoDB moves past the explicit id of a failed row, when a session opens the table."""
-    if d.aspect is not Aspect.COUNTER:
+    if d.aspect is not Aspect.COUNTER or not d.transcript:
         return False
     ours, theirs = map(ast.literal_eval, d.detail.split(", reference "))
     return all(

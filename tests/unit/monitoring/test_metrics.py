@@ -14,6 +14,7 @@ import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families as parse_open_metrics
 from prometheus_client.parser import text_string_to_metric_families as parse_text
 
+from aurora_mysql.engine.waits import Wait
 from aurora_mysql.monitoring import metrics
 from aurora_mysql.monitoring.exposition import render_metrics
 from aurora_mysql.monitoring.families import Family, counter, gauge
@@ -63,6 +64,7 @@ async def collect_all_metrics(path: Path) -> list[Family]:
                 labels={"cluster": 'a "b"', "id": "i"},
             ),
             *metrics.collect_stalls(3, 0.25),
+            *metrics.collect_load({Wait.CPU: 1}),
             *metrics.collect_sessions(ProcessList(), status, 1000),
             *metrics.collect_statements(status, times),
             *metrics.collect_fallbacks(StatementRecorder()),
