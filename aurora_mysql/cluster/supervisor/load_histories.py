@@ -42,7 +42,7 @@ async def keep_pruning(directory: DataDir, list_recording: Callable[[], Collecti
 
 
 def prune_unused_histories(directory: DataDir, recording: Collection[str], retention_s: float) -> None:
-    """Of the files that no instance writes, delete those that have expired, and all but the most recent others."""
+    """Delete the files that no instance writes, except the most recent ones that have not expired."""
     folder = directory.load_histories
     try:
         paths = [locate_file(folder, name) for name in list_instances(folder) if name not in recording]

@@ -1,4 +1,4 @@
-"""What the load sampler keeps of a statement that has not ended."""
+"""Test what the load sampler keeps of a statement that has not ended."""
 
 import pytest
 
