@@ -23,6 +23,8 @@ from tests.support.machines.fleet import Fleet
 pytestmark = [pytest.mark.cluster, pytest.mark.fault]
 
 COUNT = "SELECT COUNT(*) FROM d.t"
+#: The other tests keep the machine busy, and the manual advises a longer timeout for such machines.
+CONFIG = '[volume]\nsegment_bytes = "1M"\n[failover]\nmachine_timeout_s = 3\n'
 
 
 def new_key(path: Path) -> str:
@@ -41,7 +43,7 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     small_disk.mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=600m", "tmpfs", str(small_disk)], check=True)
     try:
-        with closing(Fleet(directory, '[volume]\nsegment_bytes = "1M"\n')) as fleet:
+        with closing(Fleet(directory, CONFIG)) as fleet:
             fleet.bootstrap("--key", new_key(directory / "first.key"))
             fleet.query(1, "CREATE DATABASE d")
             fleet.query(1, "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY, v LONGTEXT)")

@@ -14,6 +14,7 @@ from setproctitle import setproctitle
 
 from aurora_mysql.cluster.fleet.gateway import Gateway
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY, STORAGE
+from aurora_mysql.cluster.fleet.standby import STANDBY_OPTION, wait_for_activation
 from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import set_up_logging
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -39,7 +40,10 @@ def main() -> int:
     parser = argparse.ArgumentParser()
     parser.add_argument("name", choices=(STORAGE, GATEWAY))
     parser.add_argument("--data-dir", type=Path, required=True)
+    parser.add_argument(STANDBY_OPTION, action="store_true")
     options = parser.parse_args()
+    if options.standby and not wait_for_activation():
+        return 0
     directory = DataDir(options.data_dir)
     setproctitle(f"aurora-mysql --data-dir {directory.root} {options.name}")
     config = ClusterConfig.from_json(json.loads((directory.run / "config.json").read_text()))

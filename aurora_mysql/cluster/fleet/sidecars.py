@@ -14,6 +14,7 @@ import subprocess
 import time
 from collections.abc import Sequence
 
+from aurora_mysql.cluster.fleet.standby import Standby
 from aurora_mysql.cluster.members.child_process import InstanceProcess
 from aurora_mysql.cluster.members.failover import RestartBackoff
 from aurora_mysql.cluster.state.data_dir import DataDir
@@ -50,6 +51,9 @@ class Sidecar:
         self._child: subprocess.Popen[bytes] | None = None
         self._backoff, self._not_before_s, self._stopped_checks = RestartBackoff(max_s=2.0), 0.0, 0
         self._next_check_s = 0.0
+        self._standby: Standby | None = None
+        #: A process that started now could not bind the address of the one that is being killed.
+        self._is_exiting = False
         self.exits = 0
 
     @property
@@ -70,7 +74,7 @@ class Sidecar:
             elif self._command == command:
                 return False
             await self.kill()
-        if command is None or time.monotonic() < self._not_before_s:
+        if command is None or self._is_exiting or time.monotonic() < self._not_before_s:
             return False
         try:
             self._start(list(command))
@@ -79,11 +83,28 @@ class Sidecar:
             self._not_before_s = time.monotonic() + 10
         return self._process is not None
 
+    async def prepare(self, command: Sequence[str]) -> None:
+        """Load the process that the next start uses, while the current one serves. Raises ControlError or OSError."""
+        standby = Standby(command, self._directory.log(self._name))
+        try:
+            await standby.wait_until_loaded()
+        except BaseException:
+            standby.discard()
+            raise
+        if self._standby is not None:
+            self._standby.discard()
+        self._standby = standby
+
     def _start(self, command: list[str]) -> None:
-        with self._directory.log(self._name).open("ab") as log_file:
-            self._child = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log_file, stderr=log_file, start_new_session=True
-            )
+        standby, self._standby = self._standby, None
+        if standby is not None and standby.child.poll() is None:
+            standby.activate()
+            self._child = standby.child
+        else:
+            with self._directory.log(self._name).open("ab") as log_file:
+                self._child = subprocess.Popen(
+                    command, stdin=subprocess.DEVNULL, stdout=log_file, stderr=log_file, start_new_session=True
+                )
         if command != self._command:
             self.exits = 0
         self._command, self._process = command, InstanceProcess.adopt(self._child.pid)
@@ -96,8 +117,9 @@ class Sidecar:
         self._process = None
 
     async def kill(self) -> None:
-        process, self._process = self._process, None
+        process, self._process, child = self._process, None, self._child
         if process is not None:
+            self._is_exiting = True
             process.signal(signal.SIGKILL)  # safe, because everything that a sidecar acknowledged is durable
             try:
                 await asyncio.wait_for(process.exited.wait(), _KILL_TIMEOUT_S)
@@ -106,8 +128,10 @@ class Sidecar:
                     "%s (pid %d) did not exit after SIGKILL; its disk may be unresponsive", self._name, process.pid
                 )
                 process.release()
-        if self._child is not None:
-            self._child.poll()
+            finally:
+                self._is_exiting = False
+        if child is not None:
+            child.poll()
         elif process is not None:
             with contextlib.suppress(ChildProcessError):  # an adopted process is a child only after a re-exec
                 os.waitpid(process.pid, os.WNOHANG)

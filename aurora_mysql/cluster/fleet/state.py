@@ -15,7 +15,7 @@ from aurora_mysql.cluster.fleet.election import ElectionView, Writer
 from aurora_mysql.cluster.fleet.etcd_monitor import EtcdMonitor
 from aurora_mysql.cluster.fleet.peers import Peer
 from aurora_mysql.cluster.fleet.reports import LeaderTerm, Report
-from aurora_mysql.cluster.fleet.sidecars import ETCD, GATEWAY, STORAGE, Sidecar
+from aurora_mysql.cluster.fleet.sidecars import ETCD, GATEWAY, STORAGE, Sidecar, build_command
 from aurora_mysql.cluster.fleet.term_store import EtcdUnavailableError, TermStore
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.errors import StorageError
@@ -78,6 +78,10 @@ class FleetState:
         self.is_removed = False
         self._has_space = True
         self._last_check_s = self._awake_since_s = time.monotonic()
+
+    async def prepare_sidecar(self, name: str) -> None:
+        """Load the successor of the storage service or the gateway. Raises ControlError or OSError."""
+        await self._sidecars[name].prepare(build_command(name, self._directory))
 
     async def restart_sidecar(self, name: str) -> None:
         """Kill a sidecar. The next tick restarts it."""

@@ -64,6 +64,8 @@ class RollingUpgrade:
         supervisor, fleet = self._supervisor, self._supervisor.fleet
         if name in supervisor.members and supervisor.members[name].is_writer:
             await supervisor.wait_for_warm_target(self._choose_successor())
+        if fleet is not None and name in (STORAGE, GATEWAY):
+            await fleet.prepare_sidecar(name)
         old_process = supervisor.directory.find_process(name)
         async with supervisor.exclusive():
             if name in supervisor.members:
