@@ -68,9 +68,14 @@ def test_documentation_links_resolve() -> None:
         titles = re.findall(r"^#+ (.*)$", page.read_text(), re.M)
         return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
-    for page in (*ROOT.glob("*.md"), *(ROOT / "docs").glob("*.md")):
+    for page in (*ROOT.glob("*.md"), *(ROOT / "docs").rglob("*.md")):
         for link in re.findall(r"\]\((?!http)([^)]+)\)", page.read_text()):
             path, _, anchor = link.partition("#")
             target = (page.parent / path).resolve() if path else page
-            assert target.exists(), f"{page.name}: {link}"
-            assert not anchor or anchor in anchors(target), f"{page.name}: {link}"
+            assert target.exists(), f"{page.relative_to(ROOT)}: {link}"
+            assert not anchor or anchor in anchors(target), f"{page.relative_to(ROOT)}: {link}"
+
+
+def test_architecture_links_to_every_design_page() -> None:
+    linked = set(re.findall(r"\]\(docs/design/([\w-]+\.md)\)", (ROOT / "ARCHITECTURE.md").read_text()))
+    assert linked and linked == {page.name for page in (ROOT / "docs" / "design").glob("*.md")}
