@@ -138,7 +138,9 @@ def _build_parser() -> argparse.ArgumentParser:
     )
     status.add_argument("--json", action="store_true", help="print JSON")
     failover = command("failover", _failover, "Promote a reader to writer (planned failover).")
-    failover.add_argument("--target", metavar="ID", help="the reader to promote (default: lowest tier, then least lag)")
+    failover.add_argument(
+        "--target", metavar="ID", help="the reader to promote (default: lowest tier, then warm, then least lag)"
+    )
     reader = command("reader", _reader, "Add or remove a reader.")
     reader.add_argument("action", choices=("add", "remove"))
     reader.add_argument("id", nargs="?", help="the reader to remove (default: the last one)")
