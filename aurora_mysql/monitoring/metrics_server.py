@@ -36,6 +36,9 @@ class MetricsServer:
         """Start listening and return the port; 0 picks a free one. Raises OSError."""
         return await self._server.start(host, port)
 
+    def stop_listening(self) -> None:
+        self._server.stop_listening()
+
     async def stop(self) -> None:
         await self._server.stop()
         self._render_pool.shutdown(wait=False)

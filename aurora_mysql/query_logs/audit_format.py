@@ -74,6 +74,9 @@ class AuditFormat:
         self._server = escape_name(server_id)
         self._table_fields: dict[object, list[str]] = {}
 
+    def rename(self, server_id: str) -> None:
+        self._server = escape_name(server_id)
+
     def format(self, items: Iterable[AuditItem]) -> Iterator[bytes]:
         server = self._server
         for item in items:

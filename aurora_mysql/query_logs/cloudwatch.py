@@ -43,6 +43,9 @@ class CloudWatchClient:
         self._cluster, self._stream, self._region, self._endpoint = cluster, stream, region, endpoint
         self._client: Any = None
 
+    def rename(self, cluster: str, stream: str) -> None:
+        self._cluster, self._stream = cluster, stream
+
     def put(self, name: str, events: Sequence[Event]) -> int:
         """Send a batch to the group of the log `name`, and return how many events were rejected. Raises ExportError."""
         group = {"logGroupName": f"/aws/rds/cluster/{self._cluster}/{name}"}

@@ -61,9 +61,12 @@ class QueryLogs:
         self._services, self._options = services, options
         self._loop = asyncio.get_running_loop()
         server_id, port = services.cluster.server_id, services.cluster.port
-        client = CloudWatchClient(options.cluster_name, server_id, region=options.region, endpoint=options.endpoint)
+        self._client = CloudWatchClient(
+            options.cluster_name, server_id, region=options.region, endpoint=options.endpoint
+        )
+        self._audit_format = AuditFormat(server_id)
         formats: dict[str, LogFormat] = {
-            AUDIT: AuditFormat(server_id),
+            AUDIT: self._audit_format,
             SLOW: SlowFormat(port),
             GENERAL: GeneralFormat(port),
         }
@@ -71,7 +74,7 @@ class QueryLogs:
         self.exports: dict[str, LogExport] = {}
         for name in LOG_NAMES:
             files = LogFiles(options.directory, name, options.root)
-            export = self.exports[name] = LogExport(files, client.put)
+            export = self.exports[name] = LogExport(files, self._client.put)
             export.is_enabled = name in options.exports
             writer = LogWriter(files, options.max_bytes, formats[name].banner, export.count_unsent)
             self.logs[name] = QueuedLog(name, formats[name], writer)
@@ -96,6 +99,10 @@ class QueryLogs:
         self._read_variables()
 
     # -- settings -----------------------------------------------------------------------------------------------
+
+    def rename(self, cluster_name: str, instance_name: str) -> None:
+        self._client.rename(cluster_name, instance_name)
+        self._audit_format.rename(instance_name)
 
     def set_group_upload(self, is_enabled: bool) -> None:
         """Record whether a parameter group sets `server_audit_logs_upload`. Call it before the variable changes.

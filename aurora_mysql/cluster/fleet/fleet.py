@@ -144,6 +144,7 @@ class Fleet(FleetState):
                 [endpoint for settings in self._endpoints.values() for endpoint in (settings or {}).values()],
                 {name: report.instances for name, report in view.reports.items() if name != view.own},
             ),
+            [self._supervisor.config.host, self._supervisor.config.reader_host],
         )
 
     async def route(self, routes: Routes) -> bool:

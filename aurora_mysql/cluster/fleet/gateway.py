@@ -14,7 +14,7 @@ import logging
 import random
 import resource
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -54,6 +54,7 @@ class Routes:
         deposed: machines whose supervisor does not answer while the writer is on another machine. A stale writer may
             still run there, so the gateway closes its client connections to that writer.
         forwarded: the custom endpoints and instance addresses with remote members (state/custom_endpoints.py).
+        hosts: the addresses of the cluster endpoint and the reader endpoint, which a rename changes.
     """
 
     ports: dict[str, list[int]] = field(default_factory=dict)
@@ -62,6 +63,7 @@ class Routes:
     lost: list[str] = field(default_factory=list)
     deposed: list[str] = field(default_factory=list)
     forwarded: list[dict[str, Any]] = field(default_factory=list)
+    hosts: list[str] = field(default_factory=list)
 
 
 class Gateway:
@@ -86,6 +88,7 @@ class Gateway:
         #: the prefix "here: " if the tunnel is inbound.
         self._tunnels: dict[asyncio.Task[Any], tuple[str, str]] = {}
         self._retiring = asyncio.Event()
+        self._health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
 
     async def run(self) -> None:
         """Serve until the gateway is retired and its last client has disconnected.
@@ -99,7 +102,6 @@ class Gateway:
         listener = ConnectionServer("machine", self._serve_machine, max_connections=_MAX_CONNECTIONS)
         redo = ConnectionServer("redo", self._proxy_redo)
         links = ConnectionServer("link", self._proxy_link, max_connections=_MAX_CONNECTIONS)
-        health = MetricsServer(None, health=HealthCheck(self._state.cluster_id, self._probes))
         control = ControlServer(self._handle, self._token)
         await listener.start(
             listen_address(own.address),
@@ -109,7 +111,7 @@ class Gateway:
         )
         self._redo_port = await redo.start()
         self._link_port = await links.start(backlog=1024)
-        await health.start(self._config.host, own.health_port)
+        await self._health.start(self._config.host, own.health_port)
         self._directory.register_process(GATEWAY_CONTROL, await control.start())
         while not self._retiring.is_set():
             await self._update_forwarders()  # an address may have been in use at the last attempt
@@ -118,7 +120,7 @@ class Gateway:
         (self._directory.run / f"{GATEWAY_CONTROL}.json").unlink()
         for server in (listener, links, *self._endpoints.values(), *self._forwarders.values()):
             server.stop_listening()
-        await asyncio.gather(redo.stop(), health.stop())
+        await asyncio.gather(redo.stop(), self._health.stop())
         await control.stop()
         for task, (_, kind) in self._tunnels.items():
             if not kind.endswith(("writer", "reader")):
@@ -150,6 +152,8 @@ class Gateway:
                 machine in routes.deposed and kind == "writer"
             ):
                 task.cancel()  # otherwise clients hang for minutes and transactions keep their locks
+        if routes.hosts and routes.hosts != [self._config.host, self._config.reader_host]:
+            await self._move(*routes.hosts)
         config, state = self._config, self._state
         listens = await self._listen("writer", routes.writer is not None, config.host, state.port)
         listens &= await self._listen("reader", bool(routes.readers), config.reader_host, state.reader_port)
@@ -162,6 +166,17 @@ class Gateway:
             )
         await self._update_forwarders()
         return {"redo_port": self._redo_port, "link_port": self._link_port, "listens": listens}
+
+    async def _move(self, host: str, reader_host: str) -> None:
+        """Release the endpoints' addresses after a rename, and move the health checks."""
+        self._config = replace(self._config, host=host, reader_host=reader_host)
+        for server in self._endpoints.values():
+            server.stop_listening()
+        self._health.stop_listening()
+        try:
+            await self._health.start(host, self._node_dir.own_machine.health_port)
+        except OSError as error:
+            log.error("cannot serve the health checks on %s: %s", host, error)
 
     async def _listen(self, role: str, enabled: bool, host: str, port: int) -> bool:
         """Start or stop listening on an endpoint. Return False if an instance has not released the address yet."""

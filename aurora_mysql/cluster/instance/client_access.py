@@ -9,13 +9,17 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.custom_endpoints import CustomListeners
 from aurora_mysql.cluster.instance.endpoints import EndpointListeners
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
+from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.errors import mysql_error
 from replicas.catch_up import wait_until_caught_up
 
 log = logging.getLogger(__name__)
 
+_RENAME_WAIT_S, _RETRY_S = 1.0, 0.2
+
 
 class ClientAccess:
-    """The listeners of an instance. Only :meth:`run` takes `role_lock`; the other methods' callers hold it."""
+    """The listeners of an instance. The callers of :meth:`accept` and :meth:`assign` hold `role_lock`."""
 
     def __init__(self, instance: InstanceContext, role_lock: asyncio.Lock, stopping: asyncio.Event) -> None:
         self._instance, self._role_lock, self._stopping = instance, role_lock, stopping
@@ -23,7 +27,10 @@ class ClientAccess:
         self.custom_endpoints = CustomListeners(instance)
         self.postgresql: PostgresqlEndpoint | None = None
         self._assigned = {"cluster": False, "reader": False}
-        self._is_listening = self._has_accepted = False
+        self._own_host: str | None = None
+        self._should_listen = self._has_accepted = False
+        self._names = self._list_names()
+        self._moving: asyncio.Task[None] | None = None
 
     async def run(self) -> None:
         """Accept clients once this instance has caught up and while it is warm, until cancelled."""
@@ -50,9 +57,10 @@ class ClientAccess:
 
     async def _listen_on_own_address(self) -> None:
         """Serve the clients that ask for this instance, even while it is cold."""
-        if not self._is_listening and not self._stopping.is_set():
-            await self._instance.server.add_listener(self._instance.spec.host, self._instance.spec.port)
-            self._is_listening = True
+        spec, self._should_listen = self._instance.spec, True
+        if self._own_host is None and not self._stopping.is_set():
+            await self._instance.server.add_listener(spec.host, spec.port)
+            self._own_host = spec.host
 
     async def accept(self) -> None:
         """Listen on this instance's address and on the endpoints assigned so far."""
@@ -70,6 +78,51 @@ class ClientAccess:
         if self._has_accepted:
             await self._endpoints.listen(self._instance.server, self.postgresql, **self._assigned)
         await self._update_custom_endpoints()
+
+    async def follow_settings(self) -> None:
+        """Apply the managed settings, which have just been read. A rename continues in the background if it is slow."""
+        await self._update_custom_endpoints()
+        if self._names != self._list_names():
+            if self._moving is None or self._moving.done():
+                self._moving = asyncio.create_task(self._follow_renames(), name="rename")
+            await asyncio.wait([self._moving], timeout=_RENAME_WAIT_S)
+
+    def _list_names(self) -> tuple[str, ...]:
+        instance = self._instance
+        return instance.state.name, instance.config.host, instance.name, instance.spec.host
+
+    async def _follow_renames(self) -> None:
+        """Listen on the new addresses, as soon as the cluster that had them has released them."""
+        instance = self._instance
+        while True:
+            async with self._role_lock:
+                if self._stopping.is_set():
+                    return
+                try:
+                    if self._names != self._list_names():
+                        await self._leave_old_addresses()
+                    if self._has_accepted:
+                        await self._endpoints.listen(instance.server, self.postgresql, **self._assigned)
+                    if self._should_listen:
+                        await self._listen_on_own_address()
+                    if self._names == self._list_names():
+                        return
+                except (OSError, ControlError) as error:
+                    log.info("the new addresses are not free yet: %s", error)
+            await asyncio.sleep(_RETRY_S)
+
+    async def _leave_old_addresses(self) -> None:
+        """Close the listeners and the sessions. Their clients have asked for a name that may now be another's."""
+        instance, self._names = self._instance, self._list_names()
+        log.info("this instance is now %s of the cluster %s", instance.name, instance.state.name)
+        if instance.services is None:  # it has not listened yet
+            self._endpoints = EndpointListeners(instance.config, instance.state)
+            return
+        await self._endpoints.move(instance.server, instance.config)
+        if self._own_host not in (None, instance.spec.host):
+            await instance.server.remove_listener(str(self._own_host), instance.spec.port)
+            self._own_host = None
+        instance.server.close_sessions(None, mysql_error(1053))
 
     async def _update_custom_endpoints(self) -> None:
         await self.custom_endpoints.update(self.postgresql)

@@ -33,19 +33,29 @@ class InstanceView:
         self, instance: InstanceContext, role: WriterRole, multi_node: MultiNodeState, backtracks: BacktrackRunner
     ) -> None:
         self._instance, self._role, self._multi_node, self._backtracks = instance, role, multi_node, backtracks
-        self.server_id = instance.spec.id
+        self._id = instance.spec.id
         self.cluster_id = instance.state.cluster_id
         self.hostname = socket.gethostname()
         self.port = instance.spec.port
         self.started_s = time.time()
 
+    @property
+    def server_id(self) -> str:
+        return self._instance.name
+
     def is_writer(self) -> bool:
         return self._instance.is_writer
 
     def replica_host_status(self) -> Sequence[ReplicaStatus]:
+        return [self._replace_id(row) for row in self._list_statuses()]
+
+    def _replace_id(self, row: ReplicaStatus) -> ReplicaStatus:
+        return replace(row, server_id=self._instance.instance_names.get(row.server_id, row.server_id))
+
+    def _list_statuses(self) -> Sequence[ReplicaStatus]:
         stream, receiver = self._role.stream, self._instance.receiver
         reported = stream.list_oldest_views() if stream else receiver.oldest_views if receiver else {}
-        views = {**reported, self.server_id: self._instance.engine.oldest_view_lsn}
+        views = {**reported, self._id: self._instance.engine.oldest_view_lsn}
         return [replace(row, oldest_view_lsn=views.get(row.server_id, 0)) for row in self._list_instances()]
 
     def _list_instances(self) -> Sequence[ReplicaStatus]:
@@ -60,7 +70,7 @@ class InstanceView:
         lag_ms = instance.lag.lag_ms(now_us)
         if lag_ms is None:
             return rows  # the lag has not been measured yet
-        own = ReplicaStatus(self.server_id, receiver.session_id, instance.cpu.percent(), lag_ms, now_us)
+        own = ReplicaStatus(self._id, receiver.session_id, instance.cpu.percent(), lag_ms, now_us)
         return topology.with_own_row(rows, own)
 
     def regional_status(self) -> Sequence[RegionalStatus]:
@@ -70,10 +80,12 @@ class InstanceView:
         lsns, vdl = dict(instance.receiver.progress), max(instance.lag.vdl, instance.engine.visible_lsn)
         if self._role.stream is not None:
             lsns = {name: follower.visible_lsn for name, follower in self._role.stream.followers.items()}
-        lsns[self.server_id] = instance.engine.visible_lsn
-        rows = [row for row in self.replica_host_status() if row.server_id in regions]
+        lsns[self._id] = instance.engine.visible_lsn
+        rows = [row for row in self._list_statuses() if row.server_id in regions]
         return [
-            RegionalStatus(row, regions[row.server_id], lsns.get(row.server_id, 0) if row.lag_ms else vdl)
+            RegionalStatus(
+                self._replace_id(row), regions[row.server_id], lsns.get(row.server_id, 0) if row.lag_ms else vdl
+            )
             for row in rows
         ]
 
@@ -117,11 +129,13 @@ class InstanceView:
         instance = self._instance
         if self._role.stream is None:
             raise mysql_error(1836)
-        readers = [member for member in instance.members if member != self.server_id]
+        readers = {
+            instance.instance_names.get(member, member): member for member in instance.members if member != self._id
+        }
         if reader is not None and reader not in readers:
             raise mysql_error(1210, "SIMULATE")
         log.warning("simulating a failure of %d%% of the redo sent to %s for %d s", percent, reader or "all", seconds)
-        self._role.stream.faults.add(reader, percent, seconds)
+        self._role.stream.faults.add(None if reader is None else readers[reader], percent, seconds)
 
     def simulate_disk_fault(
         self,

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import os
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import NoReturn
 
@@ -17,6 +17,7 @@ from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.process.stall_detector import StallDetector
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.identity import IDENTITY, Identity
 from aurora_mysql.cluster.state.managed_overrides import BACKUP, RESOURCES, apply_backup_windows, apply_resources
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
 from aurora_mysql.cluster.state.running_formats import is_upgraded
@@ -90,6 +91,9 @@ class InstanceContext:
         if found is None:
             raise ConfigError(f"{instance_id} is not a member of this cluster")
         self.spec = found
+        #: By id, the names that the manager has given the instances.
+        self.instance_names: Mapping[str, str] = {}
+        self.managed.watch(IDENTITY, self._set_identity)
         self.members: list[str] = [spec.id for spec in self.state.members]
         self.locator = get_locator(directory.root)
         self.locator.set_heartbeat_timeout(config.machine_silence_s)
@@ -119,6 +123,11 @@ class InstanceContext:
         self._engine: Engine | None = None
         self._server: SqlServer | None = None
         self.stall_detector = StallDetector(confidential=root is not None)
+
+    @property
+    def name(self) -> str:
+        """The name that clients see, which differs from the id after a rename."""
+        return self.instance_names.get(self.spec.id, self.spec.id)
 
     @property
     def is_writer(self) -> bool:
@@ -169,6 +178,12 @@ class InstanceContext:
         """Return the bytes in use in this instance's database file."""
         engine = self.engine
         return await asyncio.get_running_loop().run_in_executor(engine.executor, engine.column_store.used_bytes)
+
+    def _set_identity(self, settings: Settings) -> None:
+        if (identity := Identity.from_settings(settings)) is not None:
+            self.config, self._configured = map(identity.update_config, (self.config, self._configured))
+            self.spec, self.instance_names = identity.update_spec(self.spec), identity.instance_names
+            identity.update_state(self.state)
 
     def _set_backup_windows(self, settings: Settings) -> None:
         config = self.config = apply_backup_windows(self._configured, settings)

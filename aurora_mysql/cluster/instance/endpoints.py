@@ -25,6 +25,12 @@ class EndpointListeners:
         self._config, self._state = config, state
         self._cluster = self._reader = False
 
+    async def move(self, server: SqlServer, config: ClusterConfig) -> None:
+        """Stop listening if `config` has other addresses. The next :meth:`listen` uses those."""
+        if (config.host, config.reader_host) != (self._config.host, self._config.reader_host):
+            await self.listen(server, None, cluster=False, reader=False)
+            self._config = config
+
     async def listen(
         self, server: SqlServer, postgresql: PostgresqlEndpoint | None, *, cluster: bool, reader: bool
     ) -> None:

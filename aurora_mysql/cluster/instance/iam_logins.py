@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.state.config import connect_address
+from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.iam.login_tokens import SETTINGS_NAME, TokenVerifier
@@ -18,11 +19,15 @@ log = logging.getLogger(__name__)
 
 def watch_iam_settings(instance: InstanceContext) -> None:
     """Apply the settings now and after each change. The instance's SQL server must exist."""
-    plugin, addresses = instance.server.authenticator.plugins.iam, tuple(_list_own_addresses(instance))
+    plugin = instance.server.authenticator.plugins.iam
+    current: Settings = None
 
     def apply(settings: Settings) -> None:
-        plugin.verifier = None if settings is None else TokenVerifier(settings, addresses)
+        nonlocal current
+        current = settings
+        plugin.verifier = None if settings is None else TokenVerifier(settings, tuple(_list_own_addresses(instance)))
 
+    instance.managed.watch(IDENTITY, lambda _: apply(current))
     try:
         instance.managed.watch(SETTINGS_NAME, apply)
     except (ConfigError, ValueError, OSError) as error:  # accounts with passwords don't need the file

@@ -41,6 +41,7 @@ from aurora_mysql.cluster.process.server_options import build_server_options
 from aurora_mysql.cluster.process.stall_detector import TICK_S
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS, apply_s3_access
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.encryption.root_key import RootKey
@@ -126,6 +127,7 @@ class Instance(InstanceContext):
         loop.add_signal_handler(signal.SIGINT, self._stopping.set)
         await self._metrics.start()
         self.directory.register_process(self.spec.id, await self._control.start())
+        await self._handle(RELOAD, {})  # changes before the registration were not announced to this process
         self._heartbeat.start()
         tasks = [asyncio.create_task(self._run_ticks())]
         try:
@@ -245,7 +247,8 @@ class Instance(InstanceContext):
         services.read_offloader = ReadOffloadClient(
             self.directory.token(), lambda: self._routing.list_read_ports(self._role.stream)
         )
-        self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
+        logs = self.query_logs = services.query_logs = QueryLogs(services, build_log_options(self))
+        self.managed.watch(IDENTITY, lambda _: logs.rename(self.state.name, self.name))
         services.load_histories = Histories(self.directory.load_histories, self.root)
         if config.load_sampling:
             self._load_recording = LoadRecording(self, services)
@@ -367,7 +370,7 @@ class Instance(InstanceContext):
             return self._metrics.measure()
         if op == RELOAD:
             await self.managed.reload()
-            await self._access.custom_endpoints.update(self._postgresql)
+            await self._access.follow_settings()
             return True
         if op == "pending_parameters":
             return [] if self._parameters is None else self._parameters.pending

@@ -13,6 +13,7 @@ from aurora_mysql.cluster.instance.context import InstanceContext
 from aurora_mysql.cluster.instance.postgresql_api import PostgresqlEndpoint
 from aurora_mysql.cluster.instance.proxied_clients import listen_for_proxied
 from aurora_mysql.cluster.state.config import connect_address
+from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.redo.stream import RedoStreamServer
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.routing.forwarder import STATUS_VARIABLES, Forwarder
@@ -29,6 +30,7 @@ class InstanceRouting:
         self._listener: asyncio.Server | None = None
         self._writer: Target | None = None
         self._sender: StoreSender | None = None
+        self._endpoints: dict[str, tuple[str, int]] = {}
         self.peers: list[Peer] = []
         self.port = 0
         self.commit_mark: CommitMark
@@ -36,7 +38,7 @@ class InstanceRouting:
     async def start(self, postgresql: PostgresqlEndpoint | None) -> None:
         """Listen on a free loopback port, and enable write forwarding. The instance's SQL server must exist."""
         instance = self._instance
-        server, config, state = instance.server, instance.config, instance.state
+        server = instance.server
         policy = ReadPolicy(server.services, self)
         self.commit_mark = CommitMark(instance.directory.run, instance.engine.native.core)
         instance.engine.native.on_waiting_reads = policy.wait_for_native_reads
@@ -46,13 +48,15 @@ class InstanceRouting:
             return Forwarder(connection, policy, lambda: self._writer)
 
         server.create_forwarder = create_forwarder
-        endpoints = {
-            "writer": (connect_address(config.host), state.port),
-            "reader": (connect_address(config.reader_host), state.reader_port),
-        }
+        instance.managed.watch(IDENTITY, lambda _: self._update_endpoints())
         self._sender = StoreSender(instance.engine.row_store)
-        self._listener = await listen_for_proxied(server, endpoints, policy, postgresql, self._sender)
+        self._listener = await listen_for_proxied(server, self._endpoints, policy, postgresql, self._sender)
         self.port = self._listener.sockets[0].getsockname()[1]
+
+    def _update_endpoints(self) -> None:
+        config, state = self._instance.config, self._instance.state
+        self._endpoints["writer"] = connect_address(config.host), state.port
+        self._endpoints["reader"] = connect_address(config.reader_host), state.reader_port
 
     async def stop_copies(self) -> None:
         """End the transfers of row stores to and from this instance."""

@@ -18,6 +18,7 @@ from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, format_retired_name
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
+from aurora_mysql.cluster.state.identity import IDENTITY, Identity
 from aurora_mysql.cluster.state.managed_settings import RELOAD, ManagedSettings, Settings
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
@@ -47,6 +48,8 @@ class RouterService:
         self._routes: Routes | None = None
         self._name = ROUTER
         self._retired = asyncio.Event()
+        self._moved = asyncio.Event()
+        self._managed.watch(IDENTITY, self._set_identity)
 
     async def run(self) -> None:
         """Take over the routing endpoint from the previous router, if one runs, and serve it.
@@ -59,10 +62,12 @@ class RouterService:
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         control = ControlServer(self._handle, self._token)
         control_port = await control.start()
+        self._moved.clear()
         await self._listen()
         self._directory.register_process(ROUTER, control_port, address=[self._host, self._port])
         await self._managed.reload()  # changes before the registration were not announced to this process
-        tasks = [asyncio.create_task(work) for work in (stop.wait(), self._wait_until_drained(), self._follow_routes())]
+        works = (stop.wait(), self._wait_until_drained(), self._follow_routes(), self._follow_renames(control_port))
+        tasks = [asyncio.create_task(work) for work in works]
         try:
             done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             await done.pop()
@@ -79,6 +84,27 @@ class RouterService:
     def _apply_parameters(self, settings: Settings) -> None:
         values = (settings or {}).get("cluster", {}).get("values", {})
         self._router.restrict_tls(TlsPolicy.from_parameters(values))
+
+    def _set_identity(self, settings: Settings) -> None:
+        if (identity := Identity.from_settings(settings)) is not None and identity.routing_host != self._host:
+            self._host = identity.routing_host
+            self._router.disconnect_clients()  # they have asked for a name that may now be another cluster's
+            self._moved.set()
+
+    async def _follow_renames(self, control_port: int) -> None:
+        """Listen on each new address, as soon as the cluster that had it has released it."""
+        while await self._moved.wait():
+            self._moved.clear()
+            if self._retired.is_set():
+                continue
+            self._router.stop_listening()
+            try:
+                await self._router.listen(self._host, self._port)
+                self._directory.register_process(ROUTER, control_port, address=[self._host, self._port])
+            except OSError as error:
+                log.debug("cannot move to %s yet: %s", self._host, error)
+                self._moved.set()
+                await asyncio.sleep(_RECONNECT_S)
 
     async def _listen(self) -> None:
         # This comes last in the start, because the port refuses clients between the next two steps.

@@ -275,6 +275,7 @@ class DataDir:
         pid = pid or os.getpid()
         document = {"pid": pid, "start_time": process_start_time(pid), "control_port": control_port, **extra}
         document["manifest_format"] = manifest.FORMAT_VERSION  # for running_formats.py
+        document["follows_identity"] = True  # the manager restarts the processes of earlier releases for a rename
         write_atomically(self.run / f"{name}.json", json.dumps(document))
 
     def find_process(self, name: str) -> dict[str, Any] | None:

@@ -35,6 +35,7 @@ from aurora_mysql.cluster.process.security_rules import reload_rules, store_file
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_file import warn_about_memory
 from aurora_mysql.cluster.state.data_dir import ROUTER, ClusterState, DataDir, write_private
+from aurora_mysql.cluster.state.identity import IDENTITY, Identity
 from aurora_mysql.cluster.state.managed_overrides import BACKUP
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, Settings
 from aurora_mysql.cluster.supervisor.auto_scaler import AutoScaler, read_rules
@@ -103,7 +104,7 @@ class Supervisor(InstanceGroup):
         transport, self._heartbeat_port = await HeartbeatReceiver.listen(token, self._on_heartbeat)
         control = ControlServer(handle_request, token)
         try:
-            write_private(self.directory.run / "config.json", json.dumps(self.config.to_json()))
+            self.managed.watch(IDENTITY, self._set_identity)
             warn_about_memory(self.config, log.warning)
             store_file_rules(self.directory, self.config.security_rules)
             self._tasks.add(asyncio.create_task(reload_rules(self.directory), name="reload-adopted"))
@@ -119,6 +120,7 @@ class Supervisor(InstanceGroup):
             if NodeDirectory(self.directory.root).exists:
                 self.join_fleet()
             self.directory.register_process("supervisor", await control.start())
+            await self.managed.reload()  # changes before the registration were not announced to this process
             if self.config.manager:
                 self.manager.start()
             if self.key_monitor is not None:
@@ -162,6 +164,18 @@ class Supervisor(InstanceGroup):
             self._forks.close()
             (self.directory.run / "supervisor.json").unlink(missing_ok=True)
             lock.close()
+
+    def _set_identity(self, settings: Settings) -> None:
+        """Apply the cluster's names and addresses, and store the configuration for the processes that start later."""
+        if (identity := Identity.from_settings(settings)) is not None:
+            self.config = identity.update_config(self.config)
+            for member in self.members.values():
+                member.spec = identity.update_spec(member.spec)
+            if not identity.matches(self.state):
+                identity.update_state(self.state)
+                self.directory.save(self.state)
+            self.wake()
+        write_private(self.directory.run / "config.json", json.dumps(self.config.to_json()))
 
     def join_fleet(self) -> None:
         """Switch to multi-machine mode."""

@@ -81,5 +81,5 @@ class ClusterAccess:
 
     async def fetch_status(self) -> Params:
         """Return the supervisor's status document. Raises ControlError."""
-        status: Params = await self.ref.call("supervisor", "status", timeout_s=_STATUS_TIMEOUT_S)
+        status: Params = await self.ref.fetch_status(_STATUS_TIMEOUT_S)
         return status

@@ -86,14 +86,17 @@ class Router:
             await self._emptied.wait()
 
     def close(self) -> None:
+        self._maintenance.cancel()
+        self.disconnect_clients()
+        self.relays.close()
+
+    def disconnect_clients(self) -> None:
         """Stop listening and disconnect every client."""
         self.stop_listening()
-        self._maintenance.cancel()
         for session in [*self._logging_in, *self._sessions]:
             session.leave_relay()
             session.sequence = 0
             session.close(None if session.busy else mysql_error(1053))
-        self.relays.close()
 
     def set_routes(self, routes: Routes) -> None:
         for session in list(self._sessions):

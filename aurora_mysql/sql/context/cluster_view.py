@@ -37,11 +37,15 @@ class RegionalStatus:
 
 
 class ClusterView(Protocol):
-    server_id: str
     cluster_id: str
     hostname: str
     port: int
     started_s: float
+
+    @property
+    def server_id(self) -> str:
+        """The instance's name, which a rename changes."""
+        ...
 
     def is_writer(self) -> bool: ...
 

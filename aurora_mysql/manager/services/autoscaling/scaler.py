@@ -79,7 +79,7 @@ class ClusterScaler:
         if cluster.is_home and read_configured_rules(self._manager.config) is not None:
             return {}  # its supervisor scales it
         try:
-            return dict(await cluster.call("supervisor", "measure", timeout_s=_MEASURE_TIMEOUT_S))
+            return await cluster.measure(_MEASURE_TIMEOUT_S)
         except (ControlError, OSError) as error:
             log.debug("cluster %s can't be measured: %s", self._name, error)
             return {}

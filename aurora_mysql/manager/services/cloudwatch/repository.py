@@ -60,7 +60,7 @@ class MetricRepository:
 
     async def _sample(self, cluster: ClusterRef, time_s: int) -> None:
         try:
-            measurements = await cluster.call("supervisor", "measure", timeout_s=_MEASURE_TIMEOUT_S)
+            measurements = await cluster.measure(_MEASURE_TIMEOUT_S)
         except ControlError as error:  # the cluster is stopped or has no instance, so its metrics have a gap
             log.debug("cluster %s was not measured: %s", cluster.identifier, error)
             return

@@ -75,11 +75,11 @@ class LogReader:
             return ClusterLogs(directory)
         state = directory.load()
         logged = (path.name for path in directory.logs.glob("*") if path.is_dir())
-        instances = tuple(sorted({*logged, *(spec.id for spec in state.members)}))
+        instances = tuple(sorted(map(cluster.get_instance_name, {*logged, *(spec.id for spec in state.members)})))
         if not needs_key:
-            return ClusterLogs(directory, instances)
+            return ClusterLogs(directory, instances, None, cluster.process_ids)
         self._keys = {resource_id: entry for resource_id, entry in self._keys.items() if entry[1] > now_s}
         if cluster.resource_id not in self._keys:
             key = self._manager.config.encryption_key if cluster.is_home else ""
             self._keys[cluster.resource_id] = unlock_cluster(directory, state, key=key), now_s + _KEY_REUSE_S
-        return ClusterLogs(directory, instances, self._keys[cluster.resource_id][0])
+        return ClusterLogs(directory, instances, self._keys[cluster.resource_id][0], cluster.process_ids)

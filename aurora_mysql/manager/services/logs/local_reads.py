@@ -6,7 +6,7 @@ Their names, arguments and results are sent between managers, so they are plain 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -40,9 +40,11 @@ class ClusterLogs:
     directory: DataDir
     instances: tuple[str, ...] = ()
     root: RootKey | None = field(default=None, repr=False)
+    #: By name, the ids of renamed instances, under which their files are stored.
+    process_ids: Mapping[str, str] = field(default_factory=dict)
 
     def list_files(self, instance: str, kind: str) -> list[LogFile]:
-        return list_files(self.directory, instance, kind, self.root)
+        return list_files(self.directory, self.process_ids.get(instance, instance), kind, self.root)
 
     def name_files(self, instance: str) -> dict[str, LogFile]:
         """Return all files of an instance by their name in the RDS API. Each log's oldest file comes first."""

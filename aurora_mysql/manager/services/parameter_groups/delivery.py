@@ -14,7 +14,7 @@ from aurora_mysql.manager.services.parameter_groups.formula_inputs import build_
 from aurora_mysql.manager.services.parameter_groups.formulas import Inputs
 from aurora_mysql.manager.services.parameter_groups.groups import CLUSTER_GROUPS, INSTANCE_GROUPS, is_default_group
 from aurora_mysql.manager.services.rds import hooks
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
 
 log = logging.getLogger(__name__)
 
@@ -33,7 +33,7 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
         if "formulas" in common or not is_default:
             inputs = build_inputs(attributes["DBInstanceClass"], cluster.attributes)
             entry = _merge(inputs, shared, INSTANCE_GROUPS.find(document, name))
-            instances[attributes["DBInstanceIdentifier"]] = entry | ({"has_own_group": False} if is_default else {})
+            instances[get_process_id(record)] = entry | ({"has_own_group": False} if is_default else {})
     forwards_writes = cluster.attributes.get("LocalWriteForwardingStatus") == "enabled"
     if not (instances or forwards_writes or shared["parameters"] or shared["deferred"]):
         return None
@@ -75,10 +75,11 @@ def _check_instance(change: hooks.Change) -> None:
 
 async def _fetch_status(cluster: ClusterRef, instance: str, group: hooks.Record) -> str:
     """Return "pending-reboot" if a reboot of the instance would change a parameter of `group`, or else "in-sync"."""
-    if not group["deferred"] or cluster.directory.find_process(instance) is None:
+    process_id = cluster.get_process_id(instance)
+    if not group["deferred"] or cluster.directory.find_process(process_id) is None:
         return "in-sync"
     try:
-        pending = await cluster.call(instance, "pending_parameters", timeout_s=_STATUS_TIMEOUT_S)
+        pending = await cluster.call(process_id, "pending_parameters", timeout_s=_STATUS_TIMEOUT_S)
     except ControlError as error:
         log.debug("%s did not report its pending parameters: %s", instance, error)
         return "applying"

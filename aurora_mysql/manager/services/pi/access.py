@@ -37,7 +37,11 @@ async def read_local_histories(manager: Manager, request: list[Any]) -> Any:
 
 
 async def summarize_cluster(manager: Manager, cluster: ClusterRef, selection: Selection) -> Summary:
-    summary = Summary(selection.grid)
+    summary, selection = (
+        Summary(selection.grid),
+        selection._replace(instance=cluster.get_process_id(selection.instance)),
+    )
     for message in await read_histories(manager, cluster, "summarize", selection=list(selection)):
         summary.add_message(message)
+    summary.instances = set(map(cluster.get_instance_name, summary.instances))
     return summary

@@ -14,7 +14,7 @@ from aurora_mysql.manager.core.context import Call, Manager, Params, Service
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.services.pi.access import READ_HISTORIES, read_histories, read_local_histories
 from aurora_mysql.manager.services.pi.dimensions import GROUPS, Grouping, check_filter
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
 
 SERVICE = Service("pi", machine_requests={READ_HISTORIES: read_local_histories})
 
@@ -37,7 +37,7 @@ def _derive_retention(manager: Manager, cluster: ClusterRef) -> Settings:
     for record in list_instances(manager.document, cluster.identifier):
         days = record["attributes"].get(member) or cluster.attributes.get(member) or 0
         if days > 0:
-            periods_s[record["attributes"]["DBInstanceIdentifier"]] = min(days * _DAY_S, MAX_RETENTION_S)
+            periods_s[get_process_id(record)] = min(days * _DAY_S, MAX_RETENTION_S)
     return periods_s or None
 
 
@@ -55,7 +55,7 @@ def _find_instance(call: Call) -> tuple[ClusterRef, str]:
     identifier = call.params["Identifier"]
     for record in call.manager.document[INSTANCES].values():
         attributes = record["attributes"]
-        if attributes.get("DbiResourceId") == identifier and "replaced_by" not in record:
+        if attributes.get("DbiResourceId") == identifier:
             cluster, name = call.manager.clusters[attributes["DBClusterIdentifier"]], attributes["DBInstanceIdentifier"]
             if not any(it.get("PerformanceInsightsEnabled") for it in (attributes, cluster.attributes)):
                 message = f"Performance Insights is off for {name}. Modify it with EnablePerformanceInsights."
@@ -66,7 +66,11 @@ def _find_instance(call: Call) -> tuple[ClusterRef, str]:
 
 async def _read_instance(call: Call, read: str, **arguments: Any) -> Any:
     cluster, instance = _find_instance(call)
-    if not (results := await read_histories(call.manager, cluster, read, instance=instance, **arguments)):
+    if not (
+        results := await read_histories(
+            call.manager, cluster, read, instance=cluster.get_process_id(instance), **arguments
+        )
+    ):
         message = f"{instance} has no history yet, or its machine does not answer."
         raise ApiError("InternalServiceError", message, status=500)
     return results[0]

@@ -7,6 +7,7 @@ import re
 from contextlib import nullcontext
 from dataclasses import replace
 
+from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params, Service
@@ -32,7 +33,7 @@ from aurora_mysql.manager.services.rds.maintenance import split_changes
 from aurora_mysql.manager.services.rds.names import CLUSTER_RESOURCE, find_resources, format_arn, resolve_name
 from aurora_mysql.manager.services.rds.new_cluster import NEW_CLUSTER_PARAMETERS, add_cluster
 from aurora_mysql.manager.services.rds.observer import Observer, find_writer, list_serving_readers
-from aurora_mysql.manager.services.rds.renames import NameLocks, check_cluster_name, rename_cluster
+from aurora_mysql.manager.services.rds.renames import NameLocks, build_identity, check_cluster_name, rename_cluster
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
 
 SERVICE = Service("rds")
@@ -57,6 +58,10 @@ def _derive_backup_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     return {"retention_s": retention_s, "backtrack_window_s": cluster.attributes["BacktrackWindow"]}
 
 
+def _derive_identity(manager: Manager, cluster: ClusterRef) -> Settings:
+    return None if cluster.is_home else build_identity(manager.document, cluster).to_settings()
+
+
 def _note_auto_pause(change: hooks.Change) -> None:
     """Report a delay that AWS would refuse. It has no effect here, and programs for earlier releases may send it."""
     delay_s = change.params.get("ServerlessV2ScalingConfiguration", {}).get("SecondsUntilAutoPause", _MIN_PAUSE_S)
@@ -65,7 +70,7 @@ def _note_auto_pause(change: hooks.Change) -> None:
         record_event(change.document, "db-cluster", change.attributes["DBClusterIdentifier"], ["notification"], message)
 
 
-SERVICE.settings["backup"] = _derive_backup_settings
+SERVICE.settings |= {"backup": _derive_backup_settings, IDENTITY: _derive_identity}
 hooks.CLUSTER_CHECKS.append(_note_auto_pause)
 
 

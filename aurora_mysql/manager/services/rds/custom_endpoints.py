@@ -29,7 +29,13 @@ from aurora_mysql.manager.services.rds.names import (
     format_arn,
     resolve_name,
 )
-from aurora_mysql.manager.services.rds.records import find_cluster, find_instance, list_instances, require_status
+from aurora_mysql.manager.services.rds.records import (
+    find_cluster,
+    find_instance,
+    get_process_id,
+    list_instances,
+    require_status,
+)
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
@@ -185,8 +191,8 @@ def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
             "host": endpoint["Endpoint"],
             "port": cluster.attributes["Port"],
             "type": endpoint["CustomEndpointType"],
-            "static": endpoint["StaticMembers"],
-            "excluded": endpoint["ExcludedMembers"],
+            "static": list(map(cluster.get_process_id, endpoint["StaticMembers"])),
+            "excluded": list(map(cluster.get_process_id, endpoint["ExcludedMembers"])),
         }
         for endpoint in list_custom_endpoints(manager.document, cluster.identifier)
     }
@@ -197,8 +203,8 @@ def _derive_listeners(manager: Manager, cluster: ClusterRef) -> Settings:
 
 
 def _describe_instance_addresses(manager: Manager, cluster: ClusterRef, port: int) -> Params:
-    instances = (record["attributes"] for record in list_instances(manager.document, cluster.identifier))
-    hosts = {instance["DBInstanceIdentifier"]: instance["Endpoint"]["Address"] for instance in instances}
+    instances = list_instances(manager.document, cluster.identifier)
+    hosts = {get_process_id(record): record["attributes"]["Endpoint"]["Address"] for record in instances}
     return {
         f"instance {name}": {"host": host, "port": port, "type": "ANY", "static": [name], "excluded": []}
         for name, host in hosts.items()
@@ -233,10 +239,9 @@ def _rename_cluster(_manager: Manager, document: Document, record: hooks.Record,
 
 
 def _rename_member(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
-    """Add the new name. The old one is removed with the instance that has it."""
     for endpoint in list_custom_endpoints(document, record["attributes"]["DBClusterIdentifier"]):
         for members in (endpoint[member] for member in _MEMBER_LISTS if old_name in endpoint[member]):
-            members.append(record["attributes"]["DBInstanceIdentifier"])
+            members[members.index(old_name)] = record["attributes"]["DBInstanceIdentifier"]
 
 
 SERVICE.settings |= {ENDPOINTS: _derive_listeners, INSTANCE_ADDRESSES: _derive_instance_addresses}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef, list_clusters
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef, list_clusters
 from aurora_mysql.manager.core.context import Manager, Params
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.store import Document
@@ -97,10 +97,9 @@ def derive_instance_status(cluster: hooks.Record, record: hooks.Record, status: 
 
 def _describe_cluster(document: Document, cluster: ClusterRef, status: Status | None) -> Params:
     record = document[CLUSTERS][cluster.identifier]
-    instances = [instance for instance in list_instances(document, cluster.identifier) if "replaced_by" not in instance]
+    instances = list_instances(document, cluster.identifier)
     names = [instance["attributes"]["DBInstanceIdentifier"] for instance in instances]
     writer = find_writer(status)
-    writer = document[INSTANCES].get(writer or "", {}).get("replaced_by", writer)
     if writer is None and not any(map(is_serving, index_members(status).values())):
         # As in Aurora, a cluster that is stopped or being created shows the instance that is meant to be its writer.
         writer = record["last_writer"] if record.get("last_writer") in names else next(iter(names), None)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 from aurora_mysql.cluster.state.config import MAX_READERS
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
@@ -24,7 +26,7 @@ from aurora_mysql.manager.services.rds.names import (
     check_identifier,
     find_resources,
 )
-from aurora_mysql.manager.services.rds.renames import rename_instance
+from aurora_mysql.manager.services.rds.renames import NameLocks, rename_instance
 from aurora_mysql.manager.services.rds.tags import add_initial_tags
 
 SERVICE = Service("rds")
@@ -44,8 +46,10 @@ _FILTERS = {
 
 
 def _derive_resources(manager: Manager, cluster: ClusterRef) -> Settings:
-    instances = (record["attributes"] for record in records.list_instances(manager.document, cluster.identifier))
-    sizes = {i["DBInstanceIdentifier"]: compute_resources(i["DBInstanceClass"], cluster.attributes) for i in instances}
+    sizes = {
+        records.get_process_id(record): compute_resources(record["attributes"]["DBInstanceClass"], cluster.attributes)
+        for record in records.list_instances(manager.document, cluster.identifier)
+    }
     return {name: size for name, size in sizes.items() if size is not None} or None
 
 
@@ -75,7 +79,6 @@ async def describe_db_instances(call: Call) -> Params:
     await sync_home(call.manager)
     document, params = call.manager.document, call.params
     found = [_find(call, document)[0]] if params.get("DBInstanceIdentifier") else list(document[INSTANCES].values())
-    found = [record for record in found if "replaced_by" not in record]
     key = by_members("InstanceCreateTime", "DBInstanceIdentifier")
     page = paginate(params, "DBInstances", apply_filters(params, found, _FILTERS), lambda one: key(one["attributes"]))
     return page | {"DBInstances": await describe_instances(call.manager, document, page["DBInstances"])}
@@ -121,10 +124,13 @@ def _check_name(params: Params, parameter: str) -> str:
     return name
 
 
-def _check_room(document: Document, name: str, siblings: int) -> None:
+def _check_unused(document: Document, name: str) -> None:
     if name in map(str.lower, document[INSTANCES]):
-        state = "is still being renamed" if "replaced_by" in document[INSTANCES].get(name, ()) else "already exists"
-        raise ApiError("DBInstanceAlreadyExistsFault", f"DBInstance {name} {state}.")
+        raise ApiError("DBInstanceAlreadyExistsFault", f"DBInstance {name} already exists.")
+
+
+def _check_room(document: Document, name: str, siblings: int) -> None:
+    _check_unused(document, name)
     if siblings >= MAX_INSTANCES_PER_CLUSTER or len(document[INSTANCES]) >= MAX_INSTANCES:
         message = f"A cluster has at most {MAX_INSTANCES_PER_CLUSTER} instances, and a manager {MAX_INSTANCES}."
         raise ApiError("InstanceQuotaExceededFault", message)
@@ -136,8 +142,15 @@ def _check_room(document: Document, name: str, siblings: int) -> None:
     find_resources("db", "DBInstanceIdentifier", _NEW_NAME),
 )
 async def modify_db_instance(call: Call) -> Params:
-    await sync_home(call.manager)
-    async with call.manager.store.change() as document:
+    manager = call.manager
+    await sync_home(manager)
+    seen, seen_cluster = _find(call, manager.document)
+    resource_id = seen_cluster["attributes"]["DbClusterResourceId"]
+    may_rename = _NEW_NAME in call.params | seen.get("pending", {})
+    async with (
+        manager.get_component(NameLocks).hold(resource_id) if may_rename else nullcontext(),
+        manager.store.change() as document,
+    ):
         record, cluster = _find(call, document)
         records.require_status(cluster, "available", "creating", "starting")
         _refuse_status(record, "deleting")
@@ -147,7 +160,9 @@ async def modify_db_instance(call: Call) -> Params:
         _apply_changes(call, document, record, cluster, params)
         if _NEW_NAME in params:
             _refuse_status(record, "creating", "renaming")
-            record = rename_instance(call.manager, document, record, _check_new_name(document, cluster, params))
+            if not may_rename or cluster["attributes"]["DbClusterResourceId"] != resource_id:
+                raise ApiError(_INVALID_STATE, "Another request is renaming the instance.")
+            rename_instance(manager, document, record, _check_new_name(document, cluster, params))
         elif _NEW_NAME in call.params and _NEW_NAME in record.get("pending", ()):
             _check_new_name(document, cluster, call.params)
     return await _respond(call, document, record)
@@ -173,7 +188,7 @@ def _check_new_name(document: Document, cluster: hooks.Record, params: Params) -
     if cluster["is_home"]:
         raise InvalidParameter("The instances of the cluster that `aurora-mysql start` runs can't be renamed.")
     name = _check_name(params, _NEW_NAME)
-    _check_room(document, name, len(records.list_instances(document, cluster["attributes"]["DBClusterIdentifier"])))
+    _check_unused(document, name)
     return name
 
 

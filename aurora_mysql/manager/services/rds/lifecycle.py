@@ -14,7 +14,7 @@ from aurora_mysql.manager.services.rds.addresses import release, release_cluster
 from aurora_mysql.manager.services.rds.attributes import build_instance_defaults
 from aurora_mysql.manager.services.rds.events import record_event
 from aurora_mysql.manager.services.rds.names import format_arn
-from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.records import get_process_id, list_instances
 
 
 def add_instance_record(
@@ -22,7 +22,8 @@ def add_instance_record(
 ) -> hooks.Record:
     """Add an instance that is being created, in the zone that has the fewest, and return its record."""
     cluster_name = cluster["attributes"]["DBClusterIdentifier"]
-    used_zones = [record["attributes"]["AvailabilityZone"] for record in list_instances(document, cluster_name)]
+    siblings = list_instances(document, cluster_name)
+    used_zones = [record["attributes"]["AvailabilityZone"] for record in siblings]
     attributes = build_instance_defaults(cluster["attributes"]) | {
         "DBInstanceIdentifier": name,
         "DBInstanceArn": format_arn(manager, "db", name.lower()),
@@ -33,7 +34,10 @@ def add_instance_record(
         "InstanceCreateTime": time.time(),
         "AvailabilityZone": min(cluster["attributes"]["AvailabilityZones"], key=used_zones.count),
     }
-    record = document[INSTANCES][name] = {"attributes": attributes}
+    record: hooks.Record = {"attributes": attributes}
+    if name in map(get_process_id, siblings):  # a renamed instance has had this name
+        record["process_id"] = attributes["DbiResourceId"].lower()
+    document[INSTANCES][name] = record
     return record
 
 
@@ -51,8 +55,7 @@ def remove_instance_record(manager: Manager, document: Document, name: str) -> N
         clean_up(manager, document, record)
     if "Endpoint" in record["attributes"]:
         release(document, "db", name, [record["attributes"]["Endpoint"]["Address"]])
-    if "replaced_by" not in record:
-        record_event(document, "db-instance", name, ["deletion"], "DB instance deleted")
+    record_event(document, "db-instance", name, ["deletion"], "DB instance deleted")
 
 
 def remove_cluster_record(manager: Manager, document: Document, name: str) -> None:

@@ -84,7 +84,7 @@ def list_due(document: Document, now_s: float) -> list[tuple[str, str]]:
         (table, name)
         for table in (INSTANCES, CLUSTERS)
         for name, record in document[table].items()
-        if "pending" in record and "replaced_by" not in record
+        if "pending" in record
         if (_find_own_window(document, record) or default).is_open(now_s)
     ]
 

@@ -27,7 +27,7 @@ class Observer:
     async def fetch(self, cluster: ClusterRef) -> Status | None:
         """Return the current status, or None if the supervisor doesn't answer."""
         try:
-            status: Status = await cluster.call("supervisor", "status", timeout_s=_TIMEOUT_S)
+            status: Status = await cluster.fetch_status(_TIMEOUT_S)
         except (ControlError, OSError) as error:
             log.debug("cluster %s has no status: %s", cluster.identifier, error)
             if not isinstance(error, NoResponseError):

@@ -4,7 +4,7 @@ A cluster's `attributes["Status"]` is creating, available, stopping, stopped, st
 `operations` are the queued work that needs a writer. An instance's `attributes["DBInstanceStatus"]` is creating,
 available, modifying, rebooting, renaming or deleting. Descriptions combine these with what the processes report.
 
-While an instance is being renamed, a second record has its old name and `replaced_by`. Requests don't see that record.
+An instance's record has `process_id` if its process and its files have another name than the instance, as after a rename.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def find_instance(manager: Manager, document: Document, text: str) -> Record:
     name = resolve_name(manager, "db", text)
     # The ids in the home cluster's configuration may have capitals.
     record: Record | None = next((record for key, record in document[INSTANCES].items() if key.lower() == name), None)
-    if record is None or "replaced_by" in record:
+    if record is None:
         raise ApiError("DBInstanceNotFoundFault", f"DBInstance {text[:200]} not found.", status=404)
     return record
 
@@ -49,6 +49,10 @@ def find_instance(manager: Manager, document: Document, text: str) -> Record:
 def list_instances(document: Document, cluster: str) -> list[Record]:
     """Return the records of a cluster's instances, oldest first."""
     return [record for record in document[INSTANCES].values() if record["attributes"]["DBClusterIdentifier"] == cluster]
+
+
+def get_process_id(instance: Record) -> str:
+    return str(instance.get("process_id", instance["attributes"]["DBInstanceIdentifier"]))
 
 
 def require_status(record: Record, *allowed: str) -> None:

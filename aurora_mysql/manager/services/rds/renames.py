@@ -1,18 +1,17 @@
 """Rename clusters and instances. A resource takes the addresses of its new name, and leaves those of its old one.
 
-A cluster restarts on its new addresses. An instance's name is the id of a process, so the reconciler starts an instance
-with the new name, hands it the writer's role if the old one has that, and removes the old one.
+The processes keep running. They get the names and addresses as managed settings (cluster/state/identity.py).
 """
 
 from __future__ import annotations
 
 import asyncio
-import copy
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
+from aurora_mysql.cluster.state.identity import Identity
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
 from aurora_mysql.manager.core.store import Document
@@ -25,7 +24,7 @@ _LOCK_TIMEOUT_S = 20.0
 
 
 class NameLocks:
-    """Keeps a cluster's name from changing while its reconciler runs a step, which finds its records by that name."""
+    """Keeps the names of a cluster and its instances from changing while its reconciler runs a step."""
 
     def __init__(self, _: Manager) -> None:
         #: By resource id.
@@ -83,23 +82,40 @@ def rename_cluster(manager: Manager, document: Document, record: hooks.Record, t
         record_event(document, "db-cluster", source, ["notification"], f"Renamed DB cluster from {old_name} to {name}")
 
 
-def rename_instance(manager: Manager, document: Document, old: hooks.Record, name: str) -> hooks.Record:
-    """Rename an instance to a valid and free `name` inside a `store.change()`, and return its new record."""
-    record = copy.deepcopy({key: value for key, value in old.items() if key != "restart"})
-    attributes, old_name = record["attributes"], old["attributes"]["DBInstanceIdentifier"]
-    cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]["attributes"]
+def rename_instance(manager: Manager, document: Document, record: hooks.Record, name: str) -> None:
+    """Rename an instance to a valid and free `name`, under the same conditions as :func:`rename_cluster`."""
+    attributes, old_name = record["attributes"], record["attributes"]["DBInstanceIdentifier"]
+    cluster = document[CLUSTERS][attributes["DBClusterIdentifier"]]
+    address = addresses.choose_instance_address(manager, document, cluster["attributes"], name, is_rename=True)
+    addresses.release(document, "db", old_name, [attributes["Endpoint"]["Address"]])
+    record["process_id"], attributes["Endpoint"]["Address"] = records.get_process_id(record), address
     arn = _move_tags(document, attributes["DBInstanceArn"], format_arn(manager, "db", name))
-    attributes |= {"DBInstanceIdentifier": name, "DBInstanceArn": arn, "DBInstanceStatus": "renaming"}
-    attributes["Endpoint"]["Address"] = addresses.choose_instance_address(
-        manager, document, cluster, name, is_rename=True
-    )
-    document[INSTANCES][name] = record
-    old["replaced_by"], old["attributes"]["DBInstanceStatus"] = name, "deleting"
+    attributes |= {"DBInstanceIdentifier": name, "DBInstanceArn": arn}
+    if attributes["DBInstanceStatus"] == "available":
+        attributes["DBInstanceStatus"] = "renaming"
+    document[INSTANCES] = {(name if key == old_name else key): one for key, one in document[INSTANCES].items()}
+    if cluster.get("last_writer") == old_name:
+        cluster["last_writer"] = name
+    for arguments in (one["arguments"] for one in cluster["operations"] if one["kind"] == records.FAIL_OVER):
+        arguments |= {key: name for key, value in arguments.items() if value == old_name}
     for follow in hooks.INSTANCE_RENAMES:
         follow(manager, document, record, old_name)
     for source in (old_name, name):
         record_event(document, "db-instance", source, ["notification"], f"Renaming DB instance {old_name} to {name}")
-    return record
+
+
+def build_identity(document: Document, cluster: ClusterRef) -> Identity:
+    """Return the names and addresses of a cluster that the API has created."""
+    shared, instances = cluster.attributes, records.list_instances(document, cluster.identifier)
+    by_id = {records.get_process_id(record): record["attributes"] for record in instances}
+    return Identity(
+        cluster.identifier,
+        shared["Endpoint"],
+        shared["ReaderEndpoint"],
+        addresses.get_routing_address(shared),
+        {process_id: attributes["DBInstanceIdentifier"] for process_id, attributes in by_id.items()},
+        {process_id: attributes["Endpoint"]["Address"] for process_id, attributes in by_id.items()},
+    )
 
 
 def _move_tags(document: Document, old_arn: str, arn: str) -> str:

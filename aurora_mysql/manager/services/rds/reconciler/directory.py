@@ -6,19 +6,24 @@ import dataclasses
 import json
 import logging
 import shutil
-from collections.abc import Sequence
+import tomllib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
 from aurora_mysql.cluster.state.config import SECTIONS, ClusterConfig, InstanceSpec
-from aurora_mysql.cluster.state.data_dir import DataDir, write_atomically
+from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir, write_atomically
 from aurora_mysql.cluster.state.manager_dir import MANAGED_CONFIG
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.manager.core.clusters import ClusterRef
+from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.addresses import get_routing_address, is_open
 from aurora_mysql.manager.services.rds.engines import POSTGRESQL, get_mysql_port
 from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.services.rds.records import get_process_id
+from aurora_mysql.manager.services.rds.renames import build_identity
 from aurora_mysql.manager.services.rds.time_windows import DAY_S
 from aurora_mysql.storage.checkpoints.origin import Origin
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -57,8 +62,8 @@ def configure(cluster: ClusterRef, instances: Sequence[Record], inherited: Clust
     directory.prepare_run()
     with directory.lock_supervisor():
         state = directory.load()
-        kept = [record["attributes"] for record in instances if record["attributes"]["DBInstanceStatus"] != "deleting"]
-        wanted = {attributes["DBInstanceIdentifier"]: _build_spec(attributes) for attributes in kept}
+        kept = [record for record in instances if record["attributes"]["DBInstanceStatus"] != "deleting"]
+        wanted = {get_process_id(record): _build_spec(record) for record in kept}
         members = [
             dataclasses.replace(wanted.get(spec.id, spec), metrics_port=spec.metrics_port) for spec in state.members
         ]
@@ -73,7 +78,7 @@ def configure_part(cluster: ClusterRef, instances: Sequence[Record], inherited: 
     directory.prepare_run()
     with directory.lock_supervisor():
         state = directory.load()
-        specs = [_build_spec(record["attributes"]) for record in instances]
+        specs = [_build_spec(record) for record in instances]
         # An instance that is still running must be adopted, or it would never be stopped.
         specs += [old for old in state.members if directory.find_process(old.id) and all(s.id != old.id for s in specs)]
         for name in {spec.id for spec in state.members} - {spec.id for spec in specs}:
@@ -110,39 +115,62 @@ def _remove_tree(path: Path) -> None:
         shutil.rmtree(path)
 
 
-def is_outdated(cluster: ClusterRef) -> bool:
-    """Return whether the cluster was last started on this machine with another name or `Port`."""
+def is_outdated(document: Document, cluster: ClusterRef) -> bool:
+    """Return whether the cluster's processes on this machine must restart to get its `Port`, names or addresses."""
     if cluster.is_home or not cluster.directory.exists():
         return False
     state = cluster.directory.load()
     port = state.postgresql_port if cluster.attributes["Engine"] == POSTGRESQL else state.port
-    return state.name != cluster.identifier or port not in (0, cluster.attributes["Port"])
+    if port not in (0, cluster.attributes["Port"]):
+        return True
+    return not (has_identity(document, cluster) or can_rename_running(cluster.directory))
+
+
+def has_identity(document: Document, cluster: ClusterRef) -> bool:
+    """Return whether the cluster's supervisor on this machine has applied its names and addresses."""
+    return build_identity(document, cluster).matches(cluster.directory.load())
+
+
+def can_rename_running(directory: DataDir) -> bool:
+    """Return False if a process of an earlier release serves clients, because it keeps its addresses."""
+    names = ("supervisor", ROUTER, GATEWAY, *(spec.id for spec in directory.load().members))
+    return all(found.get("follows_identity") for name in names if (found := directory.find_process(name)))
+
+
+def update_config_file(cluster: ClusterRef) -> None:
+    """Put the cluster's name and addresses into cluster.toml, which commands and a supervisor's upgrade read."""
+    path = find_config_path(cluster.directory)
+    if not cluster.is_home and path.exists():
+        sections, current = tomllib.loads(path.read_text()), _describe_identity(cluster)
+        updated = sections | {name: sections.get(name, {}) | values for name, values in current.items()}
+        if updated != sections:
+            write_atomically(path, _format_sections(updated))
 
 
 def _set_ports(cluster: ClusterRef, specs: Sequence[InstanceSpec]) -> list[InstanceSpec]:
     return [dataclasses.replace(spec, port=get_mysql_port(cluster.attributes)) for spec in specs]
 
 
-def _build_spec(attributes: dict[str, Any]) -> InstanceSpec:
-    endpoint = attributes["Endpoint"]
-    return InstanceSpec(
-        attributes["DBInstanceIdentifier"], endpoint["Address"], endpoint["Port"], attributes["PromotionTier"]
-    )
+def _build_spec(record: Record) -> InstanceSpec:
+    endpoint, tier = record["attributes"]["Endpoint"], record["attributes"]["PromotionTier"]
+    return InstanceSpec(get_process_id(record), endpoint["Address"], endpoint["Port"], tier)
+
+
+def _describe_identity(cluster: ClusterRef) -> dict[str, dict[str, str]]:
+    attributes = cluster.attributes
+    hosts = {"host": attributes["Endpoint"], "reader_host": attributes["ReaderEndpoint"]}
+    return {
+        "cluster": {"name": cluster.identifier},
+        "endpoints": {**hosts, "routing_host": get_routing_address(attributes)},
+    }
 
 
 def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
     attributes = cluster.attributes
-    host, port = attributes["Endpoint"], get_mysql_port(attributes)
+    identity, port = _describe_identity(cluster), get_mysql_port(attributes)
     sections: dict[str, dict[str, Any]] = {
-        "cluster": {"name": cluster.identifier, "log_level": inherited.log_level, "log_bytes": inherited.log_bytes},
-        "endpoints": {
-            "host": host,
-            "port": port,
-            "reader_host": attributes["ReaderEndpoint"],
-            "reader_port": port,
-            "routing_host": get_routing_address(attributes),
-            "routing_port": port,
-        },
+        "cluster": {**identity["cluster"], "log_level": inherited.log_level, "log_bytes": inherited.log_bytes},
+        "endpoints": {**identity["endpoints"], "port": port, "reader_port": port, "routing_port": port},
         "admin": {"user": attributes["MasterUsername"]},
         "backup": {
             "backup_retention_s": attributes["BackupRetentionPeriod"] * DAY_S,
@@ -159,6 +187,10 @@ def _format_config(cluster: ClusterRef, inherited: ClusterConfig) -> str:
         given = inherited.said.difference(_NOT_INHERITED)
         values = {key: getattr(inherited, field) for key, field in fields if field in given}
         sections[section] = sections.get(section, {}) | values
+    return _format_sections(sections)
+
+
+def _format_sections(sections: Mapping[str, Mapping[str, object]]) -> str:
     lines = ["# The manager writes this file before each start. Change the cluster through the API."]
     for section, values in sections.items():
         if values:

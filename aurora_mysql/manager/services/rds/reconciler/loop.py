@@ -15,7 +15,7 @@ from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.events import commit_event
 from aurora_mysql.manager.services.rds.home import sync_home
 from aurora_mysql.manager.services.rds.observer import Observer
-from aurora_mysql.manager.services.rds.reconciler.directory import is_outdated
+from aurora_mysql.manager.services.rds.reconciler.directory import is_outdated, update_config_file
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running
 from aurora_mysql.manager.services.rds.reconciler.machines import plan as machine_plan
 from aurora_mysql.manager.services.rds.reconciler.machines.steps import MachineStepRunner, view_home
@@ -72,6 +72,8 @@ class ClusterReconciler:
         """Run at most one step. Return the time to wait before the next pass."""
         manager, document = self._manager, self._manager.document
         record, instances = document[CLUSTERS][self._identifier], list_instances(document, self._identifier)
+        if "machines" not in record:  # otherwise each machine's agent does this
+            await asyncio.to_thread(update_config_file, cluster)
         seen = await self._observe(cluster)
         if "machines" in record:
             steps = list(machine_plan.plan_steps(record, instances, seen, view_home(manager)))
@@ -99,7 +101,7 @@ class ClusterReconciler:
 
     async def _observe(self, cluster: ClusterRef) -> Observation:
         self._launcher.reap()
-        is_stale = is_outdated(cluster)
+        is_stale = is_outdated(self._manager.document, cluster)
         if cluster.directory.find_process("supervisor") is None:
             return Observation(
                 has_processes=not cluster.is_home and is_running(cluster.directory), is_outdated=is_stale

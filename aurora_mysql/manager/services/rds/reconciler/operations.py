@@ -8,6 +8,7 @@ from typing import Any
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
 from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
 from aurora_mysql.manager.services.rds import hooks, records
 from aurora_mysql.manager.services.rds.events import commit_event
 from aurora_mysql.manager.services.rds.observer import find_writer, list_serving_readers
@@ -54,11 +55,12 @@ async def wait_for_readers(cluster: ClusterRef) -> None:
 
 async def _fail_over(_: Manager, cluster: ClusterRef, arguments: dict[str, Any]) -> None:
     """Fail over, unless the writer of the request's time has been replaced, perhaps by an interrupted attempt."""
-    writer, target = find_writer(await cluster.call("supervisor", "status")), arguments["target"]
+    writer, target = find_writer(await cluster.fetch_status()), arguments["target"]
     if writer == target or (target is None and writer != arguments["writer"]):
         return
     try:
-        await cluster.call("supervisor", "failover", timeout_s=REQUEST_TIMEOUT_S, target=target)
+        target_id = target and cluster.get_process_id(target)
+        await cluster.call("supervisor", "failover", timeout_s=REQUEST_TIMEOUT_S, target=target_id)
     except NoResponseError:
         raise
     except ControlError as error:
@@ -67,10 +69,11 @@ async def _fail_over(_: Manager, cluster: ClusterRef, arguments: dict[str, Any])
 
 async def _await_restart(manager: Manager, cluster: ClusterRef, _: dict[str, Any]) -> None:
     """Succeed once the cluster accepts connections at its new address, and no reachable machine at the old one."""
+    await manager.get_component(SettingsPublisher).publish(cluster.identifier)
     await check_listening(cluster.attributes["Endpoint"], cluster.attributes["Port"])
     parts = [] if manager.ask_machines is None else await manager.ask_machines(DESCRIBE_PART, cluster.resource_id)
     if any(part["is_outdated"] for part in parts):
-        raise ControlError("another machine has yet to restart its part of the cluster")
+        raise ControlError("another machine has yet to move its part of the cluster")
 
 
 async def check_listening(host: str, port: int) -> None:

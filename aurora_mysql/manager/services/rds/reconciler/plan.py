@@ -53,7 +53,7 @@ class Step:
 class Observation:
     """The observed state of a cluster's processes. `status` is None unless the supervisor has answered.
 
-    `is_outdated` is True if they were started with another name or port than the cluster has now.
+    `is_outdated` is True if they must restart to get the cluster's port, or its names and addresses.
     """
 
     has_processes: bool = False
@@ -107,14 +107,9 @@ def plan_running(cluster: Record, instances: Sequence[Record], status: Status | 
         yield Step(Kind.RUN_OPERATION)
     deleting = [_name(record) for record in instances if _status(record) == "deleting"]
     successors = set(list_serving_readers(status)) - set(deleting)
-    kept = {_name(record) for record in instances} - set(deleting)
-    new_names = {_name(record): record["replaced_by"] for record in instances if record.get("replaced_by") in kept}
     for name in deleting:
         if name not in members:
             yield Step(Kind.FORGET_INSTANCE, name)
-        elif name in new_names:
-            if is_serving(members.get(new_names[name])):
-                yield Step(Kind.FAIL_OVER if name == writer else Kind.REMOVE_INSTANCE, name)
         elif len(members) > 1 and (name != writer or (successors and not members.keys() & set(deleting) - {name})):
             yield Step(Kind.REMOVE_INSTANCE, name)  # the writer goes last, so that it fails over only once
     is_initialized = not any(op["kind"] in (SET_PASSWORD, CREATE_DATABASE) for op in cluster["operations"])
@@ -122,8 +117,7 @@ def plan_running(cluster: Record, instances: Sequence[Record], status: Status | 
         if _status(record) == "deleting":
             continue
         if _name(record) in members:
-            is_usable = has_writer and is_initialized and _name(record) not in new_names.values()
-            yield from _plan_instance(record, instances, status, is_usable=is_usable)
+            yield from _plan_instance(record, instances, status, is_usable=has_writer and is_initialized)
         # Waiting for a writer makes the first instance the writer. The command line may remove the home cluster's.
         elif (has_writer or deleting) and (not cluster["is_home"] or _status(record) == "creating"):
             yield Step(Kind.ADD_INSTANCE, _name(record))

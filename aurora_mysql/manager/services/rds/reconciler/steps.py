@@ -53,12 +53,14 @@ class StepRunner:
             await {
                 Kind.NOTE_WRITER: self._note_writer,
                 Kind.ADD_INSTANCE: self._add_instance,
-                Kind.REMOVE_INSTANCE: lambda name: self._request("instance_remove", id=name),
+                Kind.REMOVE_INSTANCE: lambda name: self._request(
+                    "instance_remove", id=self.cluster.get_process_id(name)
+                ),
                 Kind.FORGET_INSTANCE: self._forget_instance,
                 Kind.SET_TIER: self._set_tier,
                 Kind.NOTE_PID: self._note_pid,
-                Kind.REBOOT: lambda name: self._request("instance_reboot", id=name),
-                Kind.FAIL_OVER: self._fail_over,
+                Kind.REBOOT: lambda name: self._request("instance_reboot", id=self.cluster.get_process_id(name)),
+                Kind.FAIL_OVER: lambda _: self._request("failover", target=None),
                 Kind.MARK_AVAILABLE: self._mark_available,
             }[step.kind](step.instance)
         else:
@@ -183,20 +185,23 @@ class StepRunner:
         await self._publish_settings()
         port = self.cluster.attributes.get("MysqlPort", endpoint["Port"])
         await self._request(
-            "instance_add", id=name, host=endpoint["Address"], port=port, tier=attributes["PromotionTier"]
+            "instance_add",
+            id=self.cluster.get_process_id(name),
+            host=endpoint["Address"],
+            port=port,
+            tier=attributes["PromotionTier"],
         )
-
-    async def _fail_over(self, name: str) -> None:
-        await self._request("failover", target=self.document[INSTANCES][name].get("replaced_by"))
 
     async def _set_tier(self, name: str) -> None:
         await self._request(
-            "instance_modify", id=name, tier=self.document[INSTANCES][name]["attributes"]["PromotionTier"]
+            "instance_modify",
+            id=self.cluster.get_process_id(name),
+            tier=self.document[INSTANCES][name]["attributes"]["PromotionTier"],
         )
 
     async def _forget_instance(self, name: str) -> None:
         if not self.seen.has_supervisor:
-            await asyncio.to_thread(directory.forget_member, self.cluster.directory, name)
+            await asyncio.to_thread(directory.forget_member, self.cluster.directory, self.cluster.get_process_id(name))
         async with self.manager.store.change() as document:
             if name in document[INSTANCES]:
                 remove_instance_record(self.manager, document, name)
@@ -206,7 +211,7 @@ class StepRunner:
     async def _note_pid(self, name: str) -> None:
         """Note the process that has to go. Any later one has read the settings, because they are published first."""
         await self._publish_settings()
-        member = index_members(await self.cluster.call("supervisor", "status")).get(name, {})
+        member = index_members(await self.cluster.fetch_status()).get(name, {})
         async with self.manager.store.change() as document:
             if document[INSTANCES].get(name) == self.document[INSTANCES][name]:
                 document[INSTANCES][name]["restart"]["pid"] = member.get("pid")
@@ -216,8 +221,11 @@ class StepRunner:
         if "Endpoint" not in planned["attributes"]:
             await sync_home(self.manager)
             return
-        await self._request("run_sql", sql="SELECT 1", instance=name)
+        await self._publish_settings()
+        await self.cluster.query("SELECT 1", instance=name)
         await self._check_endpoints()
+        if planned["attributes"]["DBInstanceStatus"] == "renaming":
+            await check_listening(planned["attributes"]["Endpoint"]["Address"], self.cluster.attributes["Port"])
         async with self.manager.store.change() as document:
             record = document[INSTANCES].get(name)
             if record == planned:

@@ -24,7 +24,7 @@ from aurora_mysql.manager.services.rds.reconciler import directory
 from aurora_mysql.manager.services.rds.reconciler.launcher import Launcher, is_running, stop_processes
 from aurora_mysql.manager.services.rds.reconciler.machines.plan import TOKEN_LIFETIME_S, list_kept, should_run
 from aurora_mysql.manager.services.rds.reconciler.operations import DESCRIBE_PART, REQUEST_TIMEOUT_S
-from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
+from aurora_mysql.manager.services.rds.records import find_by_resource_id, get_process_id, list_instances
 from aurora_mysql.network.node_directory import NodeDirectory
 
 log = logging.getLogger(__name__)
@@ -127,7 +127,8 @@ class Agent:
         local = [instance for instance in instances if instance.get("machine") == home.name]
         if record["machines"]["founder"] == home.name and not (record["machines"]["is_spread"] or local):
             return  # the leader is about to place the first instance here
-        if directory.is_outdated(cluster):
+        await asyncio.to_thread(directory.update_config_file, cluster)
+        if directory.is_outdated(manager.document, cluster):
             await self._stop(data_dir)
         await manager.get_component(SettingsPublisher).publish(cluster.identifier)
         if getattr(find_by_resource_id(manager, cluster.resource_id), "identifier", None) != cluster.identifier:
@@ -172,15 +173,16 @@ def _is_removed(data_dir: DataDir) -> bool:
 async def _adjust_members(cluster: ClusterRef, local: list[Record]) -> None:
     """Add the instances that the leader has placed here, and remove those that it has forgotten or moved."""
     members = {spec.id for spec in cluster.directory.load().members}
-    for attributes in (record["attributes"] for record in list_kept(local)):
-        if (name := attributes["DBInstanceIdentifier"]) not in members:
+    for record in list_kept(local):
+        if (name := get_process_id(record)) not in members:
+            attributes = record["attributes"]
             host, port, tier = (
                 attributes["Endpoint"]["Address"],
                 get_mysql_port(cluster.attributes),
                 attributes["PromotionTier"],
             )
             await cluster.call("supervisor", "instance_add", id=name, host=host, port=port, tier=tier)
-    for name in members - {record["attributes"]["DBInstanceIdentifier"] for record in local}:
+    for name in members - set(map(get_process_id, local)):
         await cluster.call("supervisor", "instance_remove", timeout_s=REQUEST_TIMEOUT_S, id=name)
 
 
@@ -190,8 +192,11 @@ async def _run_agent(manager: Manager) -> None:
 
 async def _describe_part(manager: Manager, resource_id: str) -> dict[str, bool]:
     cluster = find_by_resource_id(manager, resource_id)
-    runs = cluster is not None and is_running(cluster.directory)
-    return {"is_running": runs, "is_outdated": runs and cluster is not None and directory.is_outdated(cluster)}
+    if cluster is None or not is_running(cluster.directory):
+        return {"is_running": False, "is_outdated": False}
+    document = manager.document
+    is_outdated = directory.is_outdated(document, cluster) or not directory.has_identity(document, cluster)
+    return {"is_running": True, "is_outdated": is_outdated}
 
 
 async def _invite(manager: Manager, resource_id: str) -> str:
