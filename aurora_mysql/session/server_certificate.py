@@ -11,7 +11,7 @@ from cryptography import x509
 
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import ConfigError
-from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.session.settings import IssuedCertificate, ServerOptions
 from aurora_mysql.session.tls import CERTIFICATE_FILE, TlsContext, server_context
 from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
 
@@ -36,7 +36,10 @@ class ServerCertificate:
         self._settings, self._pool = settings, pool
         self._path = settings.tls_cert or settings.data_dir / CERTIFICATE_FILE
         self._renewal: asyncio.Task[None] | None = None
-        self.context, self.validity = self._load()
+        self._issued: IssuedCertificate | None = None
+        self._changes: set[asyncio.Task[None]] = set()
+        self._reload_lock = asyncio.Lock()
+        self.context, self.validity = self._load(None)
         self._modified_ns = self._read_modified_ns()
         self._next_check = self._warn_of_expiry()
 
@@ -48,6 +51,23 @@ class ServerCertificate:
         if self._settings.tls_cert is None and policy.ciphers and not any("ECDSA" in name for name in policy.ciphers):
             log.warning("TLS 1.2 clients can't connect: the generated certificate needs an ECDSA cipher in ssl_cipher")
 
+    def load_issued(self, issued: IssuedCertificate | None) -> None:
+        """Present `issued` unless one is configured. This blocks, so it is for the start. Raises ConfigError."""
+        if self._needs_change(issued):
+            self._install(*self._load(issued))
+            self._issued = issued
+
+    def change_issued(self, issued: IssuedCertificate | None) -> None:
+        """Begin to replace the issued certificate. None brings the generated one back."""
+        if self._needs_change(issued):
+            self._issued = issued
+            task = asyncio.create_task(self._renew())
+            self._changes.add(task)
+            task.add_done_callback(self._changes.discard)
+
+    def _needs_change(self, issued: IssuedCertificate | None) -> bool:
+        return self.context is not None and self._settings.tls_cert is None and issued != self._issued
+
     async def reload(self) -> None:
         """Read the files again. Open connections keep their TLS sessions.
 
@@ -55,10 +75,14 @@ class ServerCertificate:
             ConfigError: the files cannot be used; the previous certificate stays in use.
         """
         await ensure_task()
-        context, self.validity = await asyncio.get_running_loop().run_in_executor(self._pool, self._load)
+        async with self._reload_lock:  # otherwise an older certificate could be the last to load
+            self._install(*await asyncio.get_running_loop().run_in_executor(self._pool, self._load, self._issued))
+        log.info("reloaded the TLS certificate %s", self._path if self._issued is None else "from the manager")
+
+    def _install(self, context: TlsContext | None, validity: tuple[dt.datetime, dt.datetime] | None) -> None:
         if context is not None and self.context is not None:
             self.context = context.restrict(self.context.policy)
-        log.info("reloaded the TLS certificate %s", self._path)
+        self.validity = validity
         self._next_check = self._warn_of_expiry()
 
     async def reload_if_changed(self) -> None:
@@ -89,14 +113,17 @@ class ServerCertificate:
         try:
             await self.reload()
         except ConfigError as error:
-            log.error("the generated TLS certificate was not renewed: %s", error)
+            log.error("the TLS certificate was not renewed: %s", error)
 
-    def _load(self) -> tuple[TlsContext | None, tuple[dt.datetime, dt.datetime] | None]:
-        context = server_context(self._settings)
+    def _load(
+        self, issued: IssuedCertificate | None
+    ) -> tuple[TlsContext | None, tuple[dt.datetime, dt.datetime] | None]:
+        context = server_context(self._settings, issued)
         if context is None:
             return None, None
         try:
-            certificate = x509.load_pem_x509_certificate(self._path.read_bytes())
+            content = self._path.read_bytes() if issued is None else issued.certificate.encode()
+            certificate = x509.load_pem_x509_certificate(content)
         except (OSError, ValueError) as error:
             # OpenSSL has accepted the file, and it reads more formats than this parser does.
             log.warning("cannot read the expiry date of the TLS certificate %s: %s", self._path, error)

@@ -6,6 +6,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 
+@dataclass(frozen=True, slots=True)
+class IssuedCertificate:
+    """A key and certificate from the manager's authority, as PEM."""
+
+    key: str = field(repr=False)
+    certificate: str
+
+
 @dataclass(slots=True)
 class ServerOptions:
     """Startup options of the SQL server. Limits that users can SET come from the executor's variables instead.

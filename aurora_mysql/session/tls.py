@@ -19,6 +19,7 @@ import os
 import secrets
 import socket
 import ssl
+import tempfile
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -29,12 +30,13 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
+from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 from cryptography.x509.oid import NameOID
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.session.client_hello import measure_first_record, requests_small_records
-from aurora_mysql.session.settings import ServerOptions
+from aurora_mysql.session.settings import IssuedCertificate, ServerOptions
 from aurora_mysql.sql.context.variables.tls_policy import TLS_1_2, TLS_1_3, TlsPolicy
 from aurora_mysql.util.durable_files import write_durably
 
@@ -79,19 +81,34 @@ class TlsContext:
         return replace(self, native=native, policy=policy)
 
 
-def server_context(settings: ServerOptions) -> TlsContext | None:
-    """Return the server's TLS context with the configured or generated certificate, or None if TLS is off.
+def server_context(settings: ServerOptions, issued: IssuedCertificate | None = None) -> TlsContext | None:
+    """Return the TLS context with the configured, else the issued, else the generated certificate, or None without TLS.
 
     Raises:
         ConfigError: the files cannot be used.
     """
     if not settings.tls:
         return None
+    if settings.tls_cert is not None:
+        return _load_context(settings, settings.tls_cert, None)
+    if issued is None:
+        generated = _ensure_certificate(settings.data_dir, settings.secrets_key, settings.tls_addresses)
+        return _load_context(settings, generated, settings.secrets_key)
+    try:
+        # Python's ssl module reads keys only from files, so the file gets a password that is never stored.
+        key, password = serialization.load_pem_private_key(issued.key.encode(), None), secrets.token_hex().encode()
+        with tempfile.NamedTemporaryFile(prefix="aurora-mysql-", suffix=".pem") as file:
+            file.write(encode_private_key(key, password) + issued.certificate.encode())
+            file.flush()
+            return _load_context(settings, Path(file.name), password)
+    except (OSError, ValueError, TypeError, UnsupportedAlgorithm) as error:
+        raise ConfigError(f"the TLS certificate from the manager can't be used: {error}") from error
+
+
+def _load_context(settings: ServerOptions, certificate: Path, password: bytes | None) -> TlsContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.set_alpn_protocols([])
-    password = settings.secrets_key if settings.tls_cert is None else None
-    certificate = settings.tls_cert or _ensure_certificate(settings.data_dir, password, settings.tls_addresses)
     try:
         context.load_cert_chain(certificate, settings.tls_key, password)
         if settings.tls_ca is not None:
@@ -190,7 +207,7 @@ def _create_secret_file(path: Path, content: bytes) -> None:
         temporary.unlink()
 
 
-def _private_pem(key: rsa.RSAPrivateKey | ec.EllipticCurvePrivateKey, password: bytes | None) -> bytes:
+def encode_private_key(key: PrivateKeyTypes, password: bytes | None) -> bytes:
     protection: serialization.KeySerializationEncryption = serialization.NoEncryption()
     if password is not None:
         protection = serialization.BestAvailableEncryption(password)
@@ -221,7 +238,7 @@ def _generate_self_signed(password: bytes | None, addresses: Sequence[str] = ())
         .add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
         .sign(key, hashes.SHA256())
     )
-    return _private_pem(key, password) + certificate.public_bytes(serialization.Encoding.PEM)
+    return encode_private_key(key, password) + certificate.public_bytes(serialization.Encoding.PEM)
 
 
 _PADDING = padding.OAEP(padding.MGF1(hashes.SHA1()), hashes.SHA1(), None)
@@ -233,7 +250,7 @@ class LoginKey:
     def __init__(self, data_dir: Path, password: bytes | None = None) -> None:
         path = ensure_secret_file(
             data_dir / LOGIN_KEY_FILE,
-            lambda: _private_pem(rsa.generate_private_key(public_exponent=65537, key_size=2048), password),
+            lambda: encode_private_key(rsa.generate_private_key(public_exponent=65537, key_size=2048), password),
         )
         try:
             # OpenSSL's test of the primes is slow, and `_passes_round_trip` finds a damaged key too.
