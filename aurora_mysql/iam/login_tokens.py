@@ -6,7 +6,7 @@ The field names of a cluster's login settings are part of the stored format:
 
     region, resource_id   identify the cluster in policies
     addresses             the HOST:PORT of each endpoint
-    hosts                 further hosts, which may be combined with any of the cluster's ports
+    hosts                 further hosts, such as DNS names, which may be combined with any of the cluster's ports
     names                 the endpoints' Amazon-style names up to the account's part, such as "shop.cluster-ro-"
     identities            an extract of the identities document
     tags                  the cluster's tags; an older manager omits them

@@ -1,4 +1,4 @@
-"""Run the manager: its HTTP server and the background tasks of its services."""
+"""Run the manager: its HTTP server, its DNS server and the background tasks of its services."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ from aurora_mysql.manager.core.administrator import create_account
 from aurora_mysql.manager.core.certificate import ManagerCertificate
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.settings_publisher import SettingsPublisher
+from aurora_mysql.manager.dns.responder import serve_zone
 from aurora_mysql.manager.replication.coordinator import Coordinator
+from aurora_mysql.manager.services.rds.authority import AuthorityExport, create_identity
 from aurora_mysql.manager.services.sns.links import Links, is_link
 from aurora_mysql.manager.services.sns.own_url import OwnUrl
 from aurora_mysql.network.roster import PORTS
@@ -35,7 +37,14 @@ _SHUTDOWN_TIMEOUT_S = 1.0
 
 
 async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str], None]) -> None:
-    """Serve until `stop` is set. `on_ready` receives the URL. Raises ConfigError if the address can't be used."""
+    """Serve until `stop` is set. `on_ready` receives the URL. Raises ConfigError if an address can't be used."""
+    async with serve_zone(manager) as dns_port:
+        await _serve_api(manager, stop, on_ready, dns_port)
+
+
+async def _serve_api(
+    manager: Manager, stop: asyncio.Event, on_ready: Callable[[str], None], dns_port: int | None
+) -> None:
     tls = manager.get_component(ManagerCertificate).context
     listener = _bind(manager)
     port = manager.get_component(OwnUrl).port = listener.getsockname()[1]
@@ -45,8 +54,9 @@ async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str],
     else:
         await _prepare(manager)
     publisher = manager.get_component(SettingsPublisher)
-    manager.store.listeners.append(publisher.publish_all)
-    await publisher.publish_all()
+    for update in (publisher.publish_all, AuthorityExport(manager).update):
+        manager.store.listeners.append(update)
+        await update()
     tasks = [asyncio.create_task(_keep_running(work)) for work in (coordinator.run, publisher.keep_publishing)]
     tasks += [
         asyncio.create_task(_keep_running(partial(t, manager))) for s in manager.services for t in s.machine_tasks
@@ -59,7 +69,7 @@ async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str],
         await runner.setup()
         await web.SockSite(runner, listener, ssl_context=tls).start()
         url = f"{'https' if tls else 'http'}://{format_endpoint(connect_address(manager.config.manager_host), port)}"
-        manager.directory.save_address(url, port, manager.region, os.getpid())
+        manager.directory.save_address(url, port, manager.region, os.getpid(), dns_port)
         log.info("listening on %s", url)
         on_ready(url)
         await stop.wait()
@@ -72,6 +82,7 @@ async def serve(manager: Manager, stop: asyncio.Event, on_ready: Callable[[str],
 
 async def _prepare(manager: Manager) -> None:
     await create_account(manager)
+    await create_identity(manager)
     for service in manager.services:
         for start in service.on_start:
             await start(manager)

@@ -182,6 +182,11 @@ class ClusterConfig:
     manager_tls_key: str = ""
     cluster_network: str = ""
     cluster_backups: str = ""
+    dns_zone: str = ""
+    dns_host: str = "127.0.0.1"
+    dns_port: int = 53
+    dns_servers: str = ""
+    dns_certificates: bool = True
     notification_destinations: str = ""
     notification_ca: str = ""
     #: The rules of all [[security_group]] tables, or None if there is no such table.
@@ -409,6 +414,11 @@ SECTIONS: dict[str, dict[str, str]] = {
         "tls_key": "manager_tls_key",
         "cluster_network": "cluster_network",
         "cluster_backups": "cluster_backups",
+        "dns_zone": "dns_zone",
+        "dns_host": "dns_host",
+        "dns_port": "dns_port",
+        "dns_servers": "dns_servers",
+        "dns_certificates": "dns_certificates",
         "notification_destinations": "notification_destinations",
         "notification_ca": "notification_ca",
     },
@@ -425,7 +435,7 @@ SECTIONS: dict[str, dict[str, str]] = {
 
 #: field -> its place in the file, such as "[metrics] port".
 LOCATIONS = {name: f"[{section}] {key}" for section, keys in SECTIONS.items() for key, name in keys.items()}
-HOSTS = ("host", "reader_host", "routing_host", "instance_host", "metrics_host", "manager_host")
+HOSTS = ("host", "reader_host", "routing_host", "instance_host", "metrics_host", "manager_host", "dns_host")
 #: Fields that name files and directories.
 FILES = (
     "tls_cert",

@@ -48,6 +48,7 @@ _RANGES: dict[str, tuple[float, float]] = {
     "postgresql_port": (OFF, 65535),
     "postgresql_reader_port": (0, 65535),
     "manager_port": (0, 65535),
+    "dns_port": (0, 65535),
     "instance_port": (0, 65535),
     "metrics_port": (0, 65535 - MAX_READERS),
     "machine_port": (1, 65536 - PORTS),
@@ -105,6 +106,13 @@ _RANGES: dict[str, tuple[float, float]] = {
     "load_history_bytes": (1 << 20, 1 << 40),
 }
 _MIN_DISK_CACHE_BYTES = 64 << 20
+#: One part of a host name, in lower case.
+DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+#: The length of the id that the manager puts into every name.
+DNS_ID_CHARS = 12
+_MAX_NAME_CHARS = 253
+#: The longest text before the region in an endpoint's name.
+_MAX_PREFIX_CHARS = 63 + len(".cluster-custom-") + DNS_ID_CHARS + len(".")
 _RESERVED_NETWORKS = tuple(map(ipaddress.IPv4Network, ("0.0.0.0/8", "127.0.0.0/16", "224.0.0.0/3")))
 
 
@@ -143,6 +151,7 @@ def check(config: ClusterConfig) -> None:
         if getattr(config, name) and not Path(getattr(config, name)).is_file():
             raise ConfigError(f"{name}: {getattr(config, name)}: no such file")
     _check_manager(config)
+    _check_dns(config)
     _check_notifications(config)
     _check_postgresql_ports(config)
     _check_s3(config)
@@ -207,6 +216,29 @@ def _check_manager(config: ClusterConfig) -> None:
         if "://" not in config.cluster_backups:
             raise ConfigError(f"[manager] cluster_backups is {config.cluster_backups!r}; write s3://bucket/path")
         check_backup_bucket(config, ChunkBackend(config.cluster_backups))
+
+
+def _check_dns(config: ClusterConfig) -> None:
+    if not (zone := config.dns_zone):
+        return
+    max_chars = _MAX_NAME_CHARS - _MAX_PREFIX_CHARS - len(f"{config.manager_region}.")
+    if not _is_host_name(zone) or len(zone) > max_chars:
+        raise ConfigError(
+            f"[manager] dns_zone is {zone!r}; it must be a name such as db.example.com,"
+            f" of at most {max_chars} characters"
+        )
+    if not re.fullmatch(DNS_LABEL, config.manager_region):
+        raise ConfigError("[manager] region is part of the DNS names, so it must not start or end with a hyphen")
+    for server in map(str.lower, split_list(config.dns_servers)):
+        if not _is_host_name(server) or f".{server}".endswith(f".{zone}"):
+            raise ConfigError(
+                f"[manager] dns_servers has {server!r}; it must list host names outside {zone}, without a final dot"
+            )
+
+
+def _is_host_name(text: str) -> bool:
+    is_name = re.fullmatch(rf"({DNS_LABEL}\.)*{DNS_LABEL}", text) and not text.rpartition(".")[2].isdigit()
+    return bool(is_name) and len(text) <= _MAX_NAME_CHARS
 
 
 def _check_notifications(config: ClusterConfig) -> None:

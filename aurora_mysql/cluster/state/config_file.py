@@ -56,7 +56,7 @@ def load_config(
     if overrides and overrides.get("port") == 0:
         # `--port 0` starts a cluster beside the one that has the file's ports.
         values.pop("routing_port", None)
-        values["manager_port"] = 0
+        values.update(manager_port=0, dns_port=0)
         if values.get("postgresql_port", OFF) != OFF:
             values.update(postgresql_port=0, postgresql_reader_port=0)
     if os.environ.get(MANAGER_VARIABLE) == "off":
@@ -165,6 +165,8 @@ def _normalize(name: str, value: Any) -> Any:
     """Return the canonical spelling, which is the only one that processes of an earlier release understand."""
     if name in HOSTS:
         return "127.0.0.1" if value.strip().lower() == "localhost" else value.strip()
+    if name == "dns_zone" and value != ".":
+        return value.strip().lower().removesuffix(".")
     if name == "log_level":
         return "WARNING" if value.strip().upper() == "WARN" else value.strip().upper()
     return value

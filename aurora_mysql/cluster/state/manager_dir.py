@@ -2,7 +2,8 @@
 
 manager/key        the key of the other files; encrypted with the root key if the directory's cluster is encrypted
 manager/state      resources, tags, identities and secrets
-manager/address    the manager's URL, port, region and pid
+manager/address    the manager's URL, port, region and pid, and its DNS port
+manager/ca.pem     with a DNS zone, the certificate of the authority that signs the clusters' certificates
 manager/clusters/  the data directories of clusters that were created through the API, named by resource id
 """
 
@@ -45,6 +46,7 @@ class ManagerDir:
         self.root = home.root / "manager"
         self.clusters = self.root / "clusters"
         self.state_path = self.root / "state"
+        self.authority_path = self.root / "ca.pem"
         #: `env --reset-key` creates this file, and the manager deletes it when the state has a new key.
         self.key_reset_path = self.root / "reset-admin-key"
         self._key_path, self._address_path = self.root / "key", self.root / "address"
@@ -95,11 +97,12 @@ class ManagerDir:
             "default_key": default_key.read_text() if default_key.exists() else None,
         }
 
-    def save_address(self, url: str, port: int, region: str, pid: int) -> None:
-        write_atomically(self._address_path, json.dumps({"url": url, "port": port, "region": region, "pid": pid}))
+    def save_address(self, url: str, port: int, region: str, pid: int, dns_port: int | None = None) -> None:
+        address = {"url": url, "port": port, "region": region, "pid": pid, "dns_port": dns_port}
+        write_atomically(self._address_path, json.dumps(address))
 
     def read_address(self) -> dict[str, Any] | None:
-        """Return the `url`, `port`, `region` and `pid` of the manager that listened last, or None if none ever did."""
+        """Return what the last manager to listen has saved, or None if none ever did. Older ones omit `dns_port`."""
         try:
             return dict(json.loads(self._address_path.read_text()))
         except FileNotFoundError:

@@ -8,6 +8,7 @@ from aurora_mysql.manager.core.clusters import INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.core.tags import get_tags_by_arn
 from aurora_mysql.manager.services.rds.custom_endpoints import list_custom_endpoints
+from aurora_mysql.manager.services.rds.dns_names import list_named_endpoints
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.util.addresses import format_endpoint
 
@@ -26,12 +27,15 @@ def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
     for custom in list_custom_endpoints(manager.document, cluster.identifier):
         names.append(f"{custom['DBClusterEndpointIdentifier']}.cluster-custom-")
         endpoints.append((custom["Endpoint"], attributes["Port"]))
+    hosts = [name for name, one in list_named_endpoints(manager).items() if one.cluster == cluster.identifier]
+    if cluster.is_home and manager.has_several_machines:
+        hosts += _list_machine_hosts(cluster)
     return {
         "region": manager.region,
         "resource_id": cluster.resource_id,
         # Each instance adds the cluster, reader and routing endpoints from its configuration.
         "addresses": [format_endpoint(host, port) for host, port in endpoints],
-        "hosts": _list_machine_hosts(cluster) if cluster.is_home and manager.has_several_machines else [],
+        "hosts": hosts,
         "names": [name.lower() for name in names],
         "identities": manager.identities.extract(CONNECT),
         "tags": get_tags_by_arn(manager.document).get(attributes["DBClusterArn"], {}),

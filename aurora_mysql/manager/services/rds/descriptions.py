@@ -10,6 +10,7 @@ from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.core.tags import list_tags
 from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.dns_names import Kind, choose_host
 from aurora_mysql.manager.services.rds.maintenance import describe_pending
 from aurora_mysql.manager.services.rds.observer import Observer, Status, find_writer, index_members, is_serving
 from aurora_mysql.manager.services.rds.records import list_instances
@@ -39,6 +40,7 @@ async def describe_clusters(manager: Manager, document: Document, records: Seque
         descriptions.append(_describe_cluster(document, cluster, status))
         for view in hooks.CLUSTER_VIEWS:
             await view(manager, cluster, descriptions[-1])
+        _name_cluster_endpoints(manager, cluster, descriptions[-1])
     return descriptions
 
 
@@ -53,7 +55,19 @@ async def describe_instances(manager: Manager, document: Document, records: Sequ
         descriptions.append(_describe_instance(document, record, statuses[name]))
         for view in hooks.INSTANCE_VIEWS:
             await view(manager, known[name], descriptions[-1])
+        _name_instance_endpoint(manager, descriptions[-1])
     return descriptions
+
+
+def _name_cluster_endpoints(manager: Manager, cluster: ClusterRef, description: Params) -> None:
+    for member, kind in (("Endpoint", Kind.WRITER), ("ReaderEndpoint", Kind.READER)):
+        description[member] = choose_host(manager, kind, cluster.identifier, description[member])
+
+
+def _name_instance_endpoint(manager: Manager, description: Params) -> None:
+    if endpoint := description.get("Endpoint"):
+        host = choose_host(manager, Kind.INSTANCE, description["DBInstanceIdentifier"], endpoint["Address"])
+        description["Endpoint"] = endpoint | {"Address": host}
 
 
 def apply_filters(params: Params, records: Sequence[hooks.Record], members: dict[str, str]) -> list[hooks.Record]:

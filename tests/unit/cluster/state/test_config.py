@@ -67,6 +67,12 @@ SAMPLE = ROOT / "conf" / "cluster.toml"
         ("[manager]\nregion = 'US East'\n", "it must be a name such as us-east-1"),
         ("[manager]\ncluster_backups = 'bucket'\n", "write s3://bucket/path"),
         ("[manager]\ncluster_network = 'nowhere'\n", "cluster_network must be a range"),
+        ("[manager]\ndns_zone = 'db..test'\n", "it must be a name such as db.example.com"),
+        ("[manager]\ndns_zone = '.'\n", "it must be a name such as db.example.com"),
+        ("[manager]\ndns_zone = '10.0.0.1'\n", "it must be a name such as db.example.com"),
+        ("[manager]\ndns_zone = 'db.test'\nregion = 'east-'\n", "region is part of the DNS names"),
+        ("[manager]\ndns_zone = 'DB.Test.'\ndns_servers = 'a.test, ns.db.test'\n", "host names outside db.test,"),
+        ("[manager]\ndns_host = 'db1'\n", "it must be an IP address"),
     ],
 )
 def test_bad_configuration_gives_a_clear_message(tmp_path: Path, text: str, message: str) -> None:

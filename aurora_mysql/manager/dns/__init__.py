@@ -1,0 +1,1 @@
+"""The DNS server, which answers for the names of endpoints."""
