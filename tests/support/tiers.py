@@ -94,6 +94,7 @@ SMOKE = (
     "tests/manager/test_cloudwatch.py",
     "tests/manager/test_console.py",
     "tests/manager/test_data_api.py",
+    "tests/manager/test_dns.py::test_every_endpoint_has_a_name_that_certificates_and_tokens_cover",
     "tests/manager/test_network.py",
     "tests/manager/test_notifications.py",
     "tests/manager/test_parameter_groups.py",

@@ -35,6 +35,7 @@ from aurora_mysql.cluster.instance.role import WriterRole
 from aurora_mysql.cluster.instance.routing import InstanceRouting
 from aurora_mysql.cluster.instance.writer_role import WriterTerm
 from aurora_mysql.cluster.process.heartbeat import HeartbeatSender
+from aurora_mysql.cluster.process.issued_certificate import follow_issued_certificate
 from aurora_mysql.cluster.process.rpc import ControlError, ControlServer
 from aurora_mysql.cluster.process.security_rules import follow_security_groups
 from aurora_mysql.cluster.process.server_options import build_server_options
@@ -257,6 +258,7 @@ class Instance(InstanceContext):
         self._parameters = GroupParameters(self._server, self.query_logs, self.spec.id)
         self.managed.watch("parameters", self._parameters.apply)
         follow_security_groups(self.managed, self._server.firewall)
+        follow_issued_certificate(self.managed, self._server.certificate)
         self._access.custom_endpoints.follow_settings()
         self._server.on_waking = self._confirm_writer_role
         self._server.follows_upgrade = lambda: self._follows_upgrade

@@ -11,6 +11,7 @@ from typing import Any
 
 from setproctitle import getproctitle, setproctitle
 
+from aurora_mysql.cluster.process.issued_certificate import follow_issued_certificate
 from aurora_mysql.cluster.process.rpc import ControlClient, ControlError, ControlServer
 from aurora_mysql.cluster.process.security_rules import follow_security_groups
 from aurora_mysql.cluster.process.server_options import build_server_options
@@ -43,6 +44,7 @@ class RouterService:
         self._router = Router(build_server_options(directory, config, root))
         self._managed = ManagedSettings(directory, root)
         follow_security_groups(self._managed, self._router.firewall)
+        follow_issued_certificate(self._managed, self._router.certificate)
         self._managed.watch("parameters", self._apply_parameters)
         self._routes: Routes | None = None
         self._name = ROUTER

@@ -17,6 +17,7 @@ from aurora_mysql.manager.console.load import load_history
 from aurora_mysql.manager.console.placement import Placement
 from aurora_mysql.manager.core.context import Params
 from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.services.rds.dns_names import name_status_endpoints
 from aurora_mysql.network.roster import ZONES
 
 Query = Mapping[str, str]
@@ -46,6 +47,9 @@ async def _fetch_health(cluster: ClusterAccess) -> tuple[Params, Params | None]:
 
 async def _load_overview(cluster: ClusterAccess, query: Query) -> Params:
     instances, (status, health) = await asyncio.gather(cluster.list_instances(), _fetch_health(cluster))
+    if status:
+        manager, name = cluster.user.manager, cluster.description["DBClusterIdentifier"]
+        status = status | {"endpoints": name_status_endpoints(manager, name, status["endpoints"])}
     variables: Params = {"zones": group_by_zone(instances, status), "health": health, "status": status}
     copies = (status.get("volume") or {}).get("copies", ())
     variables["placement"] = await cluster.user.manager.get_component(Placement).describe(copies)

@@ -177,7 +177,7 @@ class SqlServer(ConnectionOwner):
 
     def _check_timeouts(self) -> None:
         self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
-        self._certificate.check_expiry()
+        self.certificate.check_expiry()
         self._max_logins = fd_limit.get_max_logins()
         now_s = self.loop.time()
         for other in list(self.other_sessions.values()):

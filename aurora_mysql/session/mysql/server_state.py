@@ -42,7 +42,7 @@ class ServerState(ABC):
         self.result_encoders = ResultEncoderCache()
         self.session_states = SessionStates(executor, services)
         self._pool = ThreadPool(2, "login")
-        self._certificate = services.certificate = ServerCertificate(settings, self._pool)
+        self.certificate = services.certificate = ServerCertificate(settings, self._pool)
         #: If a command arrives after this monotonic time, the process may have been paused: `on_waking` runs first.
         self.awake_until_s = math.inf
         self.on_waking: Callable[[], None] = lambda: None
@@ -64,7 +64,7 @@ class ServerState(ABC):
     @property
     def tls_context(self) -> TlsContext | None:
         """Return the TLS context for new connections, or None when TLS is off."""
-        return self._certificate.context
+        return self.certificate.context
 
     @property
     def prepared_count(self) -> int:

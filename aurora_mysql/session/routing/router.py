@@ -45,7 +45,7 @@ class Router:
         self.relays = Relays(self.counters, SLOW_READ_S)
         self.readers = ReaderChoice(self.relays.outdate_routes)
         self._loop = asyncio.get_running_loop()
-        self._certificate = ServerCertificate(options, ThreadPool(1, "certificate"))
+        self.certificate = ServerCertificate(options, ThreadPool(1, "certificate"))
         self._listener: asyncio.Server | None = None
         self._logging_in: OrderedDict[RoutedSession, None] = OrderedDict()
         self._sessions: set[RoutedSession] = set()
@@ -59,10 +59,10 @@ class Router:
 
     @property
     def tls_context(self) -> TlsContext | None:
-        return self._certificate.context
+        return self.certificate.context
 
     def restrict_tls(self, policy: TlsPolicy) -> None:
-        self._certificate.restrict(policy)
+        self.certificate.restrict(policy)
 
     async def listen(self, host: str, port: int) -> int:
         """Accept clients, and return the port. Raises OSError if the address is in use or not local."""
@@ -160,7 +160,7 @@ class Router:
             await asyncio.sleep(self.options.timeout_check_interval_s)
             self._check_timeouts()
             try:
-                await self._certificate.reload_if_changed()
+                await self.certificate.reload_if_changed()
             except ConfigError as error:
                 log.warning("keeping the previous TLS certificate: %s", error)
 

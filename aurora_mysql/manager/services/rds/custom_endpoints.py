@@ -21,6 +21,7 @@ from aurora_mysql.manager.services.rds.addresses import (
     get_routing_address,
     release,
 )
+from aurora_mysql.manager.services.rds.dns_names import choose_endpoint_host
 from aurora_mysql.manager.services.rds.engines import MYSQL, POSTGRESQL, get_mysql_port
 from aurora_mysql.manager.services.rds.names import (
     CLUSTER_RESOURCE,
@@ -63,6 +64,7 @@ def _find_endpoint(call: Call, document: Document) -> Params:
 def _describe(manager: Manager, document: Document, endpoint: Params) -> Params:
     status = find_cluster(manager, document, endpoint["DBClusterIdentifier"])["attributes"]["Status"]
     arn = format_arn(manager, _KIND, endpoint[_NAME]) if _NAME in endpoint else None
+    endpoint = endpoint | {"Endpoint": choose_endpoint_host(manager, endpoint)}
     return {**endpoint, "Status": _STATUSES.get(status, "available"), "DBClusterEndpointArn": arn}
 
 
@@ -212,7 +214,8 @@ def _derive_instance_addresses(manager: Manager, cluster: ClusterRef) -> Setting
 
 
 async def _add_addresses(manager: Manager, cluster: ClusterRef, view: Params) -> None:
-    view["CustomEndpoints"] = [one["Endpoint"] for one in list_custom_endpoints(manager.document, cluster.identifier)]
+    endpoints = list_custom_endpoints(manager.document, cluster.identifier)
+    view["CustomEndpoints"] = [choose_endpoint_host(manager, one) for one in endpoints]
 
 
 def _remove_cluster_endpoints(manager: Manager, document: Document, record: hooks.Record) -> None:
