@@ -31,7 +31,11 @@ class Standby:
         self._socket, theirs = socket.socketpair()
         with theirs, log_path.open("ab") as log_file:
             self.child = subprocess.Popen(
-                [*command, STANDBY_OPTION], stdin=theirs, stdout=log_file, stderr=log_file, start_new_session=True
+                [*command, STANDBY_OPTION],
+                stdin=theirs.fileno(),
+                stdout=log_file,
+                stderr=log_file,
+                start_new_session=True,
             )
         self._socket.setblocking(False)
 

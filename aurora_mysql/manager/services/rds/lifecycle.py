@@ -36,7 +36,7 @@ def add_instance_record(
     }
     record: hooks.Record = {"attributes": attributes}
     if name in map(get_process_id, siblings):  # a renamed instance has had this name
-        record["process_id"] = attributes["DbiResourceId"].lower()
+        record["process_id"] = str(attributes["DbiResourceId"]).lower()
     document[INSTANCES][name] = record
     return record
 

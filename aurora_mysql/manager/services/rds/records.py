@@ -4,7 +4,7 @@ A cluster's `attributes["Status"]` is creating, available, stopping, stopped, st
 `operations` are the queued work that needs a writer. An instance's `attributes["DBInstanceStatus"]` is creating,
 available, modifying, rebooting, renaming or deleting. Descriptions combine these with what the processes report.
 
-An instance's record has `process_id` if its process and its files have another name than the instance, as after a rename.
+An instance's record has `process_id` if its process and files have another name, as they do after a rename.
 """
 
 from __future__ import annotations
