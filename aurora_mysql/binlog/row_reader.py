@@ -1,23 +1,25 @@
 """Decodes the images of rows events to storage values.
 
 Signedness, character sets and members come from our table, so the source needs to log no optional metadata. What it
-does log is compared with our table.
+does log is compared with our table. If it logs the columns' names, our table may have further columns and wider types.
 """
 
 from __future__ import annotations
 
 import enum
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from aurora_mysql.binlog.charsets import find_charset
-from aurora_mysql.binlog.column_format import FieldType, choose_format
+from aurora_mysql.binlog.column_format import ColumnFormat, FieldType, choose_format
 from aurora_mysql.binlog.events import EventType, Rows
 from aurora_mysql.binlog.json_patch import JsonPatch
 from aurora_mysql.binlog.table_map import TableMap, encode_members
 from aurora_mysql.binlog.values import ValueReader, build_reader
 from aurora_mysql.binlog.wire import PARSE_ERRORS, BinlogError, count_bitmap_bytes
 from aurora_mysql.catalog.model import Column, ColumnType, Table
+from aurora_mysql.catalog.type_names import INTEGER_BITS
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.record import Row
 
@@ -42,12 +44,12 @@ class RowReader:
     """Reads the rows of one table map for one table. It raises BinlogError if their columns differ."""
 
     def __init__(self, table_map: TableMap, table: Table) -> None:
-        _check_columns(table_map, table)
+        columns = _match_columns(table_map, table)
         self._table = table
         self._empty_row: list[Any] = [MISSING] * len(table.columns)
         self._columns = [
             (table.position[column.name.lower()], build_reader(column.type, column_format))
-            for column, column_format in zip(table.user_columns, table_map.formats, strict=True)
+            for column, column_format in zip(columns, table_map.formats, strict=True)
         ]
         self._json_positions = [
             self._columns[number][0] for number, logged in enumerate(table_map.formats) if logged.type is FieldType.JSON
@@ -130,16 +132,42 @@ def _quote(table: Table) -> str:
     return f"'{table.database}.{table.name}'"
 
 
-def _check_columns(table_map: TableMap, table: Table) -> None:
-    if (count := len(table_map.formats)) != len(table.user_columns):
-        raise BinlogError(
-            f"Table {_quote(table)} has {count} columns on the source, but {len(table.user_columns)} here"
-        )
-    for number, column in enumerate(table.user_columns):
+def _match_columns(table_map: TableMap, table: Table) -> list[Column]:
+    """Return our column for each of the source's. An integer has the source's width, in which it is logged."""
+    by_name = {column.name.lower(): column for column in table.user_columns}
+    names = [table_map.column_names[number].lower() for number in sorted(table_map.column_names)]
+    if names and by_name.keys() >= set(names):
+        columns = [_narrow(by_name.pop(name), table_map, number) for number, name in enumerate(names)]
+        if added := next((column for column in by_name.values() if column.auto_increment), None):
+            raise BinlogError(f"The AUTO_INCREMENT column '{added.name}' of table {_quote(table)} is not on the source")
+    else:
+        columns = list(table.user_columns)
+    if (count := len(table_map.formats)) != len(columns):
+        raise BinlogError(f"Table {_quote(table)} has {count} columns on the source, but {len(columns)} here")
+    for number, column in enumerate(columns):
         for attribute, theirs, ours in _pair_attributes(table_map, number, column):
             if theirs != ours:
                 subject = f"Column '{column.name}' of table {_quote(table)}"
                 raise BinlogError(f"{subject} has the {attribute} {theirs} on the source, but {ours} here")
+    return columns
+
+
+def _narrow(column: Column, table_map: TableMap, number: int) -> Column:
+    """Return an integer column with the source's type, if ours holds all of its values."""
+    name, is_unsigned = table_map.formats[number].type.name.lower(), table_map.unsigned.get(number)
+    if name not in INTEGER_BITS or is_unsigned is None or (column.type.unsigned and not is_unsigned):
+        return column
+    if INTEGER_BITS.get(column.type.name, 0) <= INTEGER_BITS[name]:
+        return column
+    return replace(column, type=replace(column.type, name=name, unsigned=is_unsigned))
+
+
+def _is_wider(ours: ColumnFormat, logged: ColumnFormat) -> bool:
+    """Return True if a string or decimal column of ours holds every value of the source's column unchanged."""
+    if (ours.type, logged.type) == (FieldType.BLOB, FieldType.VARCHAR):
+        return bool(256**ours.size > logged.size)
+    is_sized = ours.type in (FieldType.VARCHAR, FieldType.BLOB, FieldType.DECIMAL)
+    return is_sized and (ours.type, ours.scale) == (logged.type, logged.scale) and ours.size > logged.size
 
 
 def _pair_attributes(table_map: TableMap, number: int, column: Column) -> Iterator[tuple[str, object, object]]:
@@ -148,7 +176,7 @@ def _pair_attributes(table_map: TableMap, number: int, column: Column) -> Iterat
     if number in table_map.column_names:
         yield "name", repr(table_map.column_names[number].lower()), repr(column.name.lower())
     is_json_text = ours.name == "json" and logged == _MARIADB_JSON
-    if not is_json_text:
+    if not is_json_text and not (table_map.column_names and _is_wider(choose_format(ours), logged)):
         yield "type", logged, choose_format(ours)
     if number in table_map.unsigned:
         signs = ("SIGNED", "UNSIGNED")

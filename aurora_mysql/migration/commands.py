@@ -15,6 +15,7 @@ from aurora_mysql.migration.accounts import WAY_BACK_USER
 from aurora_mysql.migration.client import Client, MigrationError, Server
 from aurora_mysql.migration.comparison import compare_servers
 from aurora_mysql.migration.output import print_line
+from aurora_mysql.migration.replica_comparison import compare_with_source
 from aurora_mysql.migration.state import Phase, Selection, State, delete_state, is_state_locked, load_state, lock_state
 from aurora_mysql.migration.write_guard import MAKE_WRITABLE
 
@@ -42,6 +43,11 @@ def run_action(
     else:
         initial_copy.start_migration(source, server, selection, options.jobs, recopies=options.recopy)
     return 0
+
+
+def run_comparison(options: argparse.Namespace) -> int:
+    """Run `aurora-mysql compare`, and return the exit code."""
+    return 0 if compare_with_source(*_parse_source(options), options.jobs) else 1
 
 
 def _split_url(text: str, usage: str) -> SplitResult:

@@ -15,7 +15,7 @@ from aurora_mysql.migration.snapshot import LOCK_WAIT_S, Snapshot, begin_snapsho
 from aurora_mysql.migration.state import Phase, State
 from aurora_mysql.migration.write_guard import read_last_local_write
 
-_CATCH_UP_S = 300
+CATCH_UP_S = 300
 _SNAPSHOT_ATTEMPTS = 3
 
 
@@ -24,15 +24,25 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
     if state.phase != Phase.FOLLOWING and not state.is_source_following:
         raise MigrationError(f"one server must follow the other, but the migration's phase is '{state.phase}'")
     origin, replica = (source, cluster) if state.phase == Phase.FOLLOWING else (cluster, source)
-    catch_up(origin, replica, _CATCH_UP_S)
+    catch_up(origin, replica, CATCH_UP_S)
     last_write = read_last_local_write(cluster)
     selection = restrict_to_source(source, state.selection)
     expected, actual = read_inventory(origin, selection), read_inventory(replica, selection)
-    differences = _list_missing(expected, actual, replica) + _list_missing(actual, expected, origin)
+    differences = list_missing(expected, actual, replica) + list_missing(actual, expected, origin)
     theirs, ours = (expected, actual) if origin is source else (actual, expected)
     differences += compare_definitions(cluster, theirs, ours, state, is_mariadb=source.is_mariadb)
     columns = {table.sql_name: table.column_names for table in actual.tables}
     tables = [table for table in expected.tables if columns.get(table.sql_name) == table.column_names]
+    is_equal = compare_rows(origin, replica, tables, jobs, differences)
+    if not is_equal and state.phase == Phase.FOLLOWING:
+        print_line("to repair the copy, repeat the command that began the migration with --recopy")
+    state.is_compared, state.compared_write = is_equal, last_write
+    state.save(cluster)
+    return is_equal
+
+
+def compare_rows(origin: Client, replica: Client, tables: list[Table], jobs: int, differences: list[str]) -> bool:
+    """Print the `differences` so far and those in the rows of `tables`. Return True if there are none."""
     progress = Progress("comparing", sum(table.estimated_rows for table in tables), is_steady=False)
     with ExitStack() as stack:
         snapshot = _take_snapshots(stack, origin, replica, tables, jobs)
@@ -41,10 +51,6 @@ def compare_servers(source: Client, cluster: Client, state: State, jobs: int) ->
         print_line(line)
     outcome = format_count(len(differences), "difference") if differences else "no differences"
     print_line(f"compared {format_count(progress.rows, 'row')} in {format_count(len(tables), 'table')}: {outcome}")
-    if differences and state.phase == Phase.FOLLOWING:
-        print_line("to repair the copy, repeat the command that began the migration with --recopy")
-    state.is_compared, state.compared_write = not differences, last_write
-    state.save(cluster)
     return not differences
 
 
@@ -52,7 +58,7 @@ def _take_snapshots(stack: ExitStack, origin: Client, replica: Client, tables: l
     """Open snapshots of both servers. If the replica is slow, let the writes continue and try again."""
     for _ in range(_SNAPSHOT_ATTEMPTS):
         snapshot = Snapshot(stack, origin.server, replica.server, tables, jobs)
-        catch_up(origin, replica, _CATCH_UP_S)
+        catch_up(origin, replica, CATCH_UP_S)
         try:
             with snapshot.take() as position:
                 wait_for_position(replica, position, LOCK_WAIT_S)
@@ -65,7 +71,7 @@ def _take_snapshots(stack: ExitStack, origin: Client, replica: Client, tables: l
     raise MigrationError("no snapshot could be taken: run the command again when the servers are less busy")
 
 
-def _list_missing(expected: Inventory, actual: Inventory, server: Client) -> list[str]:
+def list_missing(expected: Inventory, actual: Inventory, server: Client) -> list[str]:
     """Name the databases, objects and columns that `server` lacks."""
     present = {(item.kind, item.sql_name): item for item in (*actual.tables, *actual.programs)}
     missing = [f"database {name}" for name in expected.databases if name not in actual.databases]

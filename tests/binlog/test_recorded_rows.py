@@ -137,3 +137,22 @@ def test_a_missing_column_is_reported(databases):
     table, _ = databases["mysql"]["notes"]
     with pytest.raises(BinlogError, match="5 columns on the source, but 4 here"):
         read_changes("mysql", "changes", replace(table, columns=table.columns[:-1]))
+
+
+@pytest.mark.parametrize("metadata", ["FULL", "MINIMAL"])
+def test_further_columns_and_wider_types_need_the_names_in_the_log(databases, metadata):
+    table, rows = databases["mysql"]["numbers"]
+    key, column, *others = table.columns
+    wider, added = replace(column, type=replace(column.type, name="bigint")), replace(column, name="added")
+    changed = replace(table, columns=(key, added, wider, *others))
+    if metadata == "MINIMAL":
+        with pytest.raises(BinlogError, match="columns on the source"):
+            read_changes("mysql", metadata, changed)
+        return
+    expected = [(row[0], MISSING, *row[1:]) for row in rows]
+    assert [after for _, after in read_changes("mysql", metadata, changed)] == expected
+    unsigned = replace(wider, type=replace(wider.type, unsigned=True))
+    with pytest.raises(BinlogError, match="type tinyint on the source"):
+        read_changes("mysql", metadata, replace(table, columns=(key, unsigned, *others)))
+    with pytest.raises(BinlogError, match="AUTO_INCREMENT column 'added'"):
+        read_changes("mysql", metadata, replace(table, columns=(*table.columns, replace(added, auto_increment=True))))

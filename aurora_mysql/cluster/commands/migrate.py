@@ -1,4 +1,4 @@
-"""The options of the `migrate` command, which moves databases from a running MySQL or MariaDB server."""
+"""The options of `migrate`, which moves databases from a running MySQL or MariaDB server, and of `compare`."""
 
 from __future__ import annotations
 
@@ -42,16 +42,16 @@ class MigrateCommands:
         migrate = command("migrate", self._run, "Move databases here from a running MySQL or MariaDB server.")
         actions = migrate.add_subparsers(dest="action", required=True, metavar="ACTION")
         parsers = {name: add_action(actions, name, text) for name, text in _ACTIONS.items()}
-        for parser in parsers.values():
+        compare = command("compare", _compare, "Compare the rows of a green cluster or replica with its source's.")
+        _add_source_options(compare, is_migration=False)
+        for parser in (*parsers.values(), compare):
             text = "file with the source's password (default: $AURORA_MYSQL_SOURCE_PASSWORD, or a prompt)"
             parser.add_argument("--password-file", type=Path, metavar="FILE", help=text)
         for name in ("check", "start"):
-            _add_source_options(parsers[name])
-        for name in ("start", "compare"):
+            _add_source_options(parsers[name], is_migration=True)
+        for parser in (parsers["start"], parsers["compare"], compare):
             text = f"number of tables to process at once, up to {_MAX_JOBS} (default: %(default)s)"
-            parsers[name].add_argument(
-                "--jobs", type=int, choices=range(1, _MAX_JOBS + 1), default=4, metavar="N", help=text
-            )
+            parser.add_argument("--jobs", type=int, choices=range(1, _MAX_JOBS + 1), default=4, metavar="N", help=text)
         text = "repair a complete copy: replace whatever differs from the source, and follow again"
         parsers["start"].add_argument("--recopy", action="store_true", help=text)
         _add_cutover_options(parsers["cutover"])
@@ -82,6 +82,12 @@ class MigrateCommands:
             raise AuroraError("interrupted: run the same command again to continue") from None
 
 
+def _compare(options: argparse.Namespace) -> int:
+    setproctitle("aurora-mysql compare")  # the URL may have a password
+    options.no_accounts = True
+    return int(importlib.import_module("aurora_mysql.migration.commands").run_comparison(options))
+
+
 async def _set_password(directory: DataDir, user: str, password: str) -> None:
     """Have the supervisor change the account, and the stored password on every machine."""
     supervisor = directory.find_process("supervisor")
@@ -94,13 +100,15 @@ async def _set_password(directory: DataDir, user: str, password: str) -> None:
         client.close()
 
 
-def _add_source_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("url", metavar="URL", help="the source: mysql://USER@HOST[:PORT][/DATABASE]")
-    text = "a database to move; may be repeated (default: all)"
+def _add_source_options(parser: argparse.ArgumentParser, *, is_migration: bool) -> None:
+    server, verb = ("source", "move") if is_migration else ("replica", "compare")
+    parser.add_argument("url", metavar="URL", help=f"the {server}: mysql://USER@HOST[:PORT][/DATABASE]")
+    text = f"a database to {verb}; may be repeated (default: all)"
     parser.add_argument("--database", action="append", default=[], metavar="NAME", help=text)
     text = "a table, view or stored program to leave out; may be repeated"
     parser.add_argument("--exclude", action="append", default=[], metavar="DATABASE.NAME", help=text)
-    parser.add_argument("--no-accounts", action="store_true", help="don't copy accounts and roles")
+    if is_migration:
+        parser.add_argument("--no-accounts", action="store_true", help="don't copy accounts and roles")
     text = "TLS to the source (default: preferred, or verify-identity with --ssl-ca)"
     parser.add_argument("--ssl-mode", choices=_SSL_MODES, help=text)
     parser.add_argument("--ssl-ca", type=Path, metavar="FILE", help="the authority of the source's certificate")

@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 
 _WRITER_OPS = (
     *("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "failover", "volume"),
-    *("invite", "revoke", "join", "machine_remove", "region_switch", "set_password"),
+    *("invite", "revoke", "join", "machine_remove", "region_switch", "set_password", "log_position", "raise_counters"),
 )
 _FORWARD_TIMEOUT_S, _REGION_PROMOTE_TIMEOUT_S = 90.0, 3600.0
 _ETCD_WAIT_S, _ETCD_RETRY_S = 2.0, 0.2

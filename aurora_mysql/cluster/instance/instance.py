@@ -26,6 +26,7 @@ from aurora_mysql.cluster.instance.full_disk import DiskSpaceReclaimer
 from aurora_mysql.cluster.instance.iam_logins import watch_iam_settings
 from aurora_mysql.cluster.instance.internal_sql import run_internal_sql
 from aurora_mysql.cluster.instance.load_recording import LoadRecording
+from aurora_mysql.cluster.instance.log_position import raise_counters, read_log_position
 from aurora_mysql.cluster.instance.log_settings import build_log_options, build_log_variables
 from aurora_mysql.cluster.instance.metrics import InstanceMetrics
 from aurora_mysql.cluster.instance.multi_node import MultiNodeState
@@ -43,7 +44,7 @@ from aurora_mysql.cluster.process.stall_detector import TICK_S
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.identity import IDENTITY
-from aurora_mysql.cluster.state.managed_overrides import S3_ACCESS, apply_s3_access
+from aurora_mysql.cluster.state.managed_overrides import FORCED_VARIABLES, S3_ACCESS, apply_s3_access
 from aurora_mysql.cluster.state.managed_settings import RELOAD
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
@@ -260,6 +261,7 @@ class Instance(InstanceContext):
         self._server = SqlServer(executor, services, build_server_options(self.directory, config, self.root))
         self._parameters = GroupParameters(self._server, self.query_logs, self.spec.id)
         self.managed.watch("parameters", self._parameters.apply)
+        self.managed.watch(FORCED_VARIABLES, lambda settings: variables.force(settings or {}))
         follow_security_groups(self.managed, self._server.firewall)
         follow_issued_certificate(self.managed, self._server.certificate)
         self._access.custom_endpoints.follow_settings()
@@ -408,6 +410,11 @@ class Instance(InstanceContext):
                 raise ControlError(f"{self.spec.id} is {self.status}; try again")
             self._confirm_writer_role_if_due()
             return await run_internal_sql(self._executor, **args)
+        if op == "log_position":
+            return await read_log_position(self, bool(args["with_counters"]))
+        if op == "raise_counters":
+            self._require_term()
+            return await raise_counters(self.engine, args["counters"])
         if op == "copy_cancel":
             return await self._require_term().cancel_replacement()
         async with self._role_lock:

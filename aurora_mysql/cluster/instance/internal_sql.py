@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing
 from decimal import Decimal
 from typing import Any
@@ -30,12 +30,13 @@ async def run_internal_sql(
     max_rows: int = 1000,
     database: str = "",
     account: Sequence[str] = (),
+    variables: Mapping[str, Value] | None = None,
 ) -> dict[str, Any]:
     """Return `columns` (names), `rows`, `affected`, and `truncated` if rows were left out. Raises ControlError.
 
     The session is not in the process list, and its statement is neither logged nor counted in the digests, so that
     monitoring doesn't show up in its own results. With the user and the host of an `account`, the session has only the
-    privileges that a login of that account starts with.
+    privileges that a login of that account starts with. `variables` has valid values of session variables.
     """
     user = executor.engine.catalog.users.get((account[0], account[1])) if account else INTERNAL_USER
     if user is None:
@@ -43,6 +44,7 @@ async def run_internal_sql(
     ctx = SessionContext(executor.services.processes.next_id(), user, user.user, user.host)
     (executor.begin_session if account else executor.services.variables.begin_session)(ctx)
     ctx.autocommit, ctx.database = True, database
+    ctx.set_variables(variables or {})
     timer = asyncio.get_running_loop().call_later(_TIMEOUT_S, lambda: ctx.interrupt(whole_connection=True))
     try:
         answer: dict[str, Any] = {"columns": [], "rows": [], "affected": 0, "truncated": False}

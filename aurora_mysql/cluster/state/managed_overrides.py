@@ -10,6 +10,8 @@ from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.storage.buckets.access import BucketAccess
 
 RESOURCES, BACKUP, S3_ACCESS, LOAD = "resources", "backup", "s3", "load"
+#: The managed settings with the global variables that a blue/green deployment needs, whatever else sets them.
+FORCED_VARIABLES = "forced_variables"
 _MIN_DUCKDB_BYTES, _MIN_ROW_STORE_BYTES = 64 << 20, 1 << 20
 
 

@@ -29,7 +29,10 @@ from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 log = logging.getLogger(__name__)
 
 _CLAIM_TIMEOUT_S, _BUCKET_STATUS_TIMEOUT_S = 60.0, 3.0
-_WRITER_OPS = ("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "set_password")
+_WRITER_OPS = (
+    *("backtrack", "backtrack_state", "copy_replace", "copy_cancel", "reset_administrator", "set_password"),
+    *("log_position", "raise_counters"),
+)
 
 
 class Requests:

@@ -136,6 +136,43 @@ async def _backtrack(cluster: ClusterAccess, form: Form) -> Done | Question:
     return Done(f"Backtracking {cluster.name} to {format_time(moment)} UTC.")
 
 
+async def _create_deployment(cluster: ClusterAccess, form: Form) -> Done:
+    name, arn = _get_name(form, "deployment"), cluster.description["DBClusterArn"]
+    await cluster.user.call_rds("CreateBlueGreenDeployment", BlueGreenDeploymentName=name, Source=arn)
+    return Done(f"Creating the deployment {name}.")
+
+
+async def _switch_over(cluster: ClusterAccess, form: Form) -> Done | Question:
+    deployment = await _find_deployment(cluster, form)
+    blue, green = (deployment[side].rpartition(":")[2] for side in ("Source", "Target"))
+    if not form.get("confirmed"):
+        text = f"{green} takes the names and endpoints of {blue}, which becomes read-only. All connections are closed."
+        return Question(f"Switch over {blue}?", text, "Switch over")
+    await cluster.user.call_rds("SwitchoverBlueGreenDeployment", BlueGreenDeploymentIdentifier=form["deployment"])
+    return Done(f"Switching over {blue}.", new_cluster="" if cluster.name == blue else blue)
+
+
+async def _delete_deployment(cluster: ClusterAccess, form: Form) -> Done | Question:
+    deployment = await _find_deployment(cluster, form)
+    name, deletes_green = deployment["BlueGreenDeploymentName"], deployment["Status"] != "SWITCHOVER_COMPLETED"
+    blue, green = (deployment[side].rpartition(":")[2] for side in ("Source", "Target"))
+    if not form.get("confirmed"):
+        text = f"The cluster {green} is deleted too, without a snapshot." if deletes_green else "Both clusters stay."
+        return Question(f"Delete the deployment {name}?", text, "Delete deployment")
+    await cluster.user.call_rds(
+        "DeleteBlueGreenDeployment", BlueGreenDeploymentIdentifier=form["deployment"], DeleteTarget=deletes_green
+    )
+    return Done(f"Deleted the deployment {name}.", new_cluster=blue if deletes_green and cluster.name == green else "")
+
+
+async def _find_deployment(cluster: ClusterAccess, form: Form) -> Params:
+    if not form.get("deployment"):
+        raise InvalidParameter("Choose a deployment.")
+    named = {"BlueGreenDeploymentIdentifier": form["deployment"]}
+    (deployment,) = await cluster.user.list_rds("DescribeBlueGreenDeployments", "BlueGreenDeployments", **named)
+    return deployment
+
+
 async def _create_cluster(cluster: ClusterAccess, form: Form, action: str, source: Params) -> Done:
     """Restore to a new cluster with one instance, and give that cluster the source's access rules."""
     name, user, described = _get_name(form, "new cluster").lower(), cluster.user, cluster.description
@@ -194,4 +231,7 @@ COMMANDS: dict[str, Callable[[ClusterAccess, Form], Awaitable[Done | Question]]]
     "restore": _restore,
     "clone": _clone,
     "backtrack": _backtrack,
+    "create-deployment": _create_deployment,
+    "switch-over": _switch_over,
+    "delete-deployment": _delete_deployment,
 }

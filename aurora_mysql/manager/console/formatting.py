@@ -8,8 +8,8 @@ import time
 from aurora_mysql.manager.core.errors import InvalidParameter
 from aurora_mysql.util.display import format_seconds, format_time
 
-_GOOD_STATES = ("available", "ok")
-_BAD_STATES = ("unavailable", "failed", "missing", "corrupt", "silent")
+_GOOD_STATES = ("available", "ok", "switchover completed")
+_BAD_STATES = ("unavailable", "failed", "missing", "corrupt", "silent", "invalid", "switchover failed")
 
 
 def to_seconds(value: float | dt.datetime) -> float:

@@ -132,6 +132,14 @@ async def _load_backups(cluster: ClusterAccess, query: Query) -> Params:
     }
 
 
+async def _load_deployments(cluster: ClusterAccess, query: Query) -> Params:
+    listed, arn = (
+        await cluster.user.list_rds("DescribeBlueGreenDeployments", "BlueGreenDeployments"),
+        cluster.description["DBClusterArn"],
+    )
+    return {"deployments": [one for one in reversed(listed) if arn in (one["Source"], one["Target"])]}
+
+
 def _choose(query: Query, name: str, choices: Collection[str]) -> str:
     """Return the query's value if it is one of `choices`, and otherwise the first choice."""
     return query[name] if query.get(name) in choices else next(iter(choices))
@@ -152,4 +160,5 @@ CLUSTER_PAGES = {
     "sessions": Page(_load_sessions, 2),
     "events": Page(_load_events, 5),
     "backups": Page(_load_backups, 3),
+    "deployments": Page(_load_deployments, 2),
 }

@@ -65,7 +65,13 @@ class ClusterRef:
             return await client.call(op, timeout_s=timeout_s, **args)
 
     async def query(
-        self, sql: str, *params: Any, instance: str | None = None, max_rows: int = 1000, timeout_s: float = 45.0
+        self,
+        sql: str,
+        *params: Any,
+        instance: str | None = None,
+        max_rows: int = 1000,
+        timeout_s: float = 45.0,
+        variables: Mapping[str, object] | None = None,
     ) -> dict[str, Any]:
         """Run one statement with all privileges on the writer or on `instance`. Parameters replace its `?` marks.
 
@@ -76,7 +82,9 @@ class ClusterRef:
             ControlError: the instance is not available, or the statement failed ("ERROR 1146: ...").
         """
         process_id = None if instance is None else self.get_process_id(instance)
-        statement = {"sql": sql, "params": params, "instance": process_id, "max_rows": max_rows}
+        statement: dict[str, object] = {"sql": sql, "params": params, "instance": process_id, "max_rows": max_rows}
+        if variables is not None:  # an earlier release refuses this argument
+            statement["variables"] = variables
         return dict(await self.call("supervisor", "run_sql", timeout_s=timeout_s, **statement))
 
 

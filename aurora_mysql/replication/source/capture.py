@@ -15,6 +15,7 @@ from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
 from aurora_mysql.replication.source.layout import ANNOTATION_ROW, Annotation, pack_state_row
 from aurora_mysql.replication.source.messages import RedoRecord
 from aurora_mysql.replication.source.statement_text import describe_schema_change
+from aurora_mysql.replication.source.unlogged import list_unlogged_rows
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.storage.copies.spilled_records import SpilledRecords
 
@@ -38,11 +39,10 @@ class CommitCapture:
     def annotate(self, commit: Commit, ctx: ClientSession) -> None:
         if not isinstance(ctx, SessionContext):
             return
+        annotation, rows = None, list_unlogged_rows(commit, ctx, self._engine.catalog)
         if not ctx.variables.get("sql_log_bin", True):
             commit.gtid_count = 0
-            return
-        annotation = None
-        if commit.schema is not None:
+        elif commit.schema is not None:
             delta, has_rows = commit.schema.delta, self._has_user_rows(commit)
             if ctx.draft is None:
                 annotation = describe_schema_change(ctx, delta, ctx.ddl_text, ctx.statement_time, has_rows=has_rows)
@@ -53,8 +53,9 @@ class CommitCapture:
             annotation = Annotation(ctx.origin_server_id)
         if annotation is not None:
             commit.gtid_count = annotation.transaction_count
-            row = pack_state_row(ANNOTATION_ROW, annotation)
-            commit.changes = [*commit.changes, TableChange(self.table_id, [row])]
+            rows.insert(0, pack_state_row(ANNOTATION_ROW, annotation))  # the encoder reads the first row
+        if rows:
+            commit.changes = [*commit.changes, TableChange(self.table_id, rows)]
 
     def assign_gtids(self, commit: Commit) -> None:
         count = self._has_user_rows(commit) if commit.gtid_count is None else commit.gtid_count

@@ -19,7 +19,7 @@ from aurora_mysql.redo.record import Row
 #: This table exists only while the log has every transaction since its start.
 CHUNK_TABLE_KEY = (INTERNAL_DATABASE, "binlog_chunks")
 
-#: The keys of the state table's rows.
+#: The keys of the state table's rows. unlogged.py has further ones.
 PROGRESS_ROW, FILES_ROW, ANNOTATION_ROW = 1, 2, 3
 _FORMAT = 1
 

@@ -135,6 +135,11 @@ class BinlogService:
         return self._task is not None and bool(self._services.variables.global_value("log_bin"))
 
     @property
+    def is_readable(self) -> bool:
+        """True if the log is on, and will have every commit from now on."""
+        return self.is_active and self._state is not None
+
+    @property
     def _state(self) -> LogState | None:
         """The state of the log, or None until clients can read it."""
         writer = self._writer

@@ -13,6 +13,7 @@ from aurora_mysql.engine.transaction.queries import run_query
 from aurora_mysql.redo.record import Commit, Row, RowsBefore, TableChange
 from aurora_mysql.replication.source import layout
 from aurora_mysql.replication.source.layout import Chunk, LogFile, LogState, Progress
+from aurora_mysql.replication.source.unlogged import UNLOGGED_ROWS
 
 #: The newest chunks stay in memory, so that replicas that keep up need no query.
 _CACHE_BYTES, _CACHE_CHUNKS = 16 << 20, 4096
@@ -113,6 +114,13 @@ async def load_state(engine: Engine) -> LogState | None:
     if layout.PROGRESS_ROW not in values:
         return None
     return LogState(Progress(*values[layout.PROGRESS_ROW]), tuple(LogFile(*file) for file in values[layout.FILES_ROW]))
+
+
+async def load_unlogged(engine: Engine) -> dict[str, str]:
+    """Return, by kind, the description of the last commit that the log has omitted (see unlogged.py)."""
+    table, kinds = engine.catalog.tables[BINLOG_STATE_KEY], {key: kind for kind, key in UNLOGGED_ROWS.items()}
+    rows = await _select(engine, table, "id, data", "WHERE id >= $1", min(kinds))
+    return {kinds[row[0]]: layout.unpack_state_row(row)[0] for row in rows if row[0] in kinds}
 
 
 async def create_log(engine: Engine, cluster_id: str) -> None:

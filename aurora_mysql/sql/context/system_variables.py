@@ -75,6 +75,7 @@ class SystemVariables:
         self._globals["socket"] = settings.get("socket", "")
         self._globals.update(initial or {})
         self._configured = dict(self._globals)
+        self._forced: Mapping[str, Value] = {}
         self._parameters: Mapping[str, Any] = {}
         self._forwards_by_default = False
         self._watchers: list[Callable[[], None]] = []
@@ -134,6 +135,15 @@ class SystemVariables:
             self._globals["max_connections"] = min(self._globals["max_connections"], limit)
         self._handle_global_change()
 
+    def force(self, values: Mapping[str, Value]) -> None:
+        """Replace the global values that override all others. A variable that is released gets its stored value."""
+        if values != self._forced:
+            self._load_persisted()
+            for name in self._forced.keys() - values.keys():
+                self._globals[name] = self._persisted.get(name, self._parameters.get(name, self._configured[name]))
+            self._forced = values
+            self._handle_global_change()
+
     @property
     def is_read_consistency_implied(self) -> bool:
         """True if new sessions have a read consistency only because the cluster has write forwarding enabled."""
@@ -147,6 +157,7 @@ class SystemVariables:
         self._handle_global_change()
 
     def _handle_global_change(self) -> None:
+        self._globals.update(self._forced)
         self._engine.native.take_back_all()
         self.version += 1
         self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
@@ -163,6 +174,7 @@ class SystemVariables:
                 self._globals[name] = value
                 self.version += 1
         self._persisted = persisted
+        self._globals.update(self._forced)
         self._engine.locks.native.set_deadlock_detection(bool(self._globals["innodb_deadlock_detect"]))
 
     def validate_persisted(self, name: str, value: Value, ctx: SessionContext) -> dict[str, Any]:
@@ -320,6 +332,8 @@ class SystemVariables:
         if scope == "session":
             check_changeable(name, ctx)
         self._check_session_state(name, value, ctx, scope)
+        if self._forced.get(name, value) != value:
+            ctx.warn("Warning", 1235, f"A blue/green deployment overrides {name} until it ends")
         if name == "log_output" and not set(split_list(value.upper())) <= {"FILE", "NONE"}:
             ctx.warn("Warning", 1235, "The slow and general logs are written only to files")
         if name == "max_connections" and (limit := fd_limit.get_max_connections()) is not None and value > limit:

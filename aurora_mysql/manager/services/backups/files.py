@@ -168,7 +168,7 @@ def restore_snapshot(source: SourceSnapshot, new_key: str, name: str, target: Da
 
 def restore_point_in_time(
     source: SourceCluster,
-    until_us: int,
+    until_us: int | None,
     new_key: str,
     name: str,
     target: DataDir,
@@ -176,11 +176,14 @@ def restore_point_in_time(
     *,
     is_latest: bool,
 ) -> None:
-    """Create the cluster `name` from another one's state at `until_us`. With `is_latest`, a later state will do."""
+    """Create the cluster `name` from another one's state at `until_us`, or without that at exactly its `vdl`.
+
+    With `is_latest`, a later state will do.
+    """
     history = source.open_history()
     key = _choose_key(open_keyrings(source.directory), history.key, target, new_key)
     prepare_directory(target.root)
-    with history.at(max(until_us, history.earliest()[0]) if is_latest else until_us) as point:
+    with history.at(max(until_us, history.earliest()[0]) if is_latest and until_us else until_us) as point:
         created = create_from_checkpoint(
             target.root,
             history.store.chunks,

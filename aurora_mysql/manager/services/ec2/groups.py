@@ -24,6 +24,7 @@ from aurora_mysql.manager.services.ec2.resources import (
 )
 from aurora_mysql.manager.services.ec2.rules import ALL, join_permissions, list_inbound_rules, parse_rule
 from aurora_mysql.manager.services.ec2.vpc import get_vpc_id, require_vpc
+from aurora_mysql.manager.services.rds import hooks
 
 SERVICE = Service("ec2")
 
@@ -92,7 +93,9 @@ def _derive_rules(manager: Manager, cluster: ClusterRef) -> Settings:
     if not (attached := list_attached_ids(cluster.attributes)):
         return None
     groups = (group for group_id, group in list_groups(manager.document).items() if group_id in attached)
-    return {"rules": sorted({rule for group in groups for rule in list_inbound_rules(group["rules"])})}
+    rules = {rule for group in groups for rule in list_inbound_rules(group["rules"])}
+    rules.update(rule for find in hooks.INBOUND_RULES for rule in find(manager.document, cluster))
+    return {"rules": sorted(rules)}
 
 
 SERVICE.settings[API_RULES] = _derive_rules

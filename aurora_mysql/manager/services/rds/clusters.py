@@ -217,33 +217,37 @@ def _keep_backup_windows(record: hooks.Record, params: Params) -> None:
     CLUSTER_RESOURCE,
 )
 async def delete_db_cluster(call: Call) -> Params:
-    params = call.params
     async with call.manager.store.change() as document:
         record = _find(call, document)
-        name = record["attributes"]["DBClusterIdentifier"]
-        _refuse_home(record, "The API can't delete it.")
-        records.require_status(record, "available", "creating", "starting", "stopping", "stopped", "failed")
-        if record["attributes"]["DeletionProtection"]:
-            # Terraform looks for "disable deletion pro", and lifts the protection if its configuration has none.
-            message = "Cannot delete a protected cluster. To delete it, first disable deletion protection."
-            raise ApiError(_INVALID_COMBINATION, message)
-        if bool(params.get("SkipFinalSnapshot")) == bool(params.get("FinalDBSnapshotIdentifier")):
-            raise ApiError(_INVALID_COMBINATION, "Specify either FinalDBSnapshotIdentifier or SkipFinalSnapshot.")
-        if params.get("DeleteAutomatedBackups") is False:
-            raise InvalidParameter("Automated backups can't outlive their cluster. Take a final snapshot instead.")
-        record["final_snapshot"] = params.get("FinalDBSnapshotIdentifier", "").lower() or None
-        if record["final_snapshot"]:
-            records.require_status(record, "available", "starting", "stopping", "stopped")
-        for check in hooks.DELETE_CHECKS:
-            check(hooks.Change(call, document, record, params))
-        for instance in (entry["attributes"] for entry in records.list_instances(document, name)):
-            if instance["DBInstanceStatus"] != "deleting":
-                if not params.get("DeleteDBInstances"):
-                    raise ApiError(_INVALID_STATE, "The cluster still has DB instances. Delete them first.")
-                call.require("rds:DeleteDBInstance", format_arn(call.manager, "db", instance["DBInstanceIdentifier"]))
-                instance["DBInstanceStatus"] = "deleting"
-        record["attributes"]["Status"] = "deleting"
+        mark_for_deletion(call, document, record, call.params)
     return await _respond(call, document, record)
+
+
+def mark_for_deletion(call: Call, document: Document, record: hooks.Record, params: Params) -> None:
+    """Apply the parameters of DeleteDBCluster inside a `store.change()`. Raises ApiError."""
+    name = record["attributes"]["DBClusterIdentifier"]
+    _refuse_home(record, "The API can't delete it.")
+    records.require_status(record, "available", "creating", "starting", "stopping", "stopped", "failed")
+    if record["attributes"]["DeletionProtection"]:
+        # Terraform looks for "disable deletion pro", and lifts the protection if its configuration has none.
+        message = "Cannot delete a protected cluster. To delete it, first disable deletion protection."
+        raise ApiError(_INVALID_COMBINATION, message)
+    if bool(params.get("SkipFinalSnapshot")) == bool(params.get("FinalDBSnapshotIdentifier")):
+        raise ApiError(_INVALID_COMBINATION, "Specify either FinalDBSnapshotIdentifier or SkipFinalSnapshot.")
+    if params.get("DeleteAutomatedBackups") is False:
+        raise InvalidParameter("Automated backups can't outlive their cluster. Take a final snapshot instead.")
+    record["final_snapshot"] = params.get("FinalDBSnapshotIdentifier", "").lower() or None
+    if record["final_snapshot"]:
+        records.require_status(record, "available", "starting", "stopping", "stopped")
+    for check in hooks.DELETE_CHECKS:
+        check(hooks.Change(call, document, record, params))
+    for instance in (entry["attributes"] for entry in records.list_instances(document, name)):
+        if instance["DBInstanceStatus"] != "deleting":
+            if not params.get("DeleteDBInstances"):
+                raise ApiError(_INVALID_STATE, "The cluster still has DB instances. Delete them first.")
+            call.require("rds:DeleteDBInstance", format_arn(call.manager, "db", instance["DBInstanceIdentifier"]))
+            instance["DBInstanceStatus"] = "deleting"
+    record["attributes"]["Status"] = "deleting"
 
 
 @SERVICE.action("FailoverDBCluster", "DBClusterIdentifier TargetDBInstanceIdentifier", CLUSTER_RESOURCE)

@@ -43,8 +43,8 @@ SERVICE = Service("rds")
 
 _KIND, _NAME = "cluster-endpoint", "DBClusterEndpointIdentifier"
 _RESOURCE = find_resources(_KIND, _NAME)
-_MEMBER_LISTS = ("StaticMembers", "ExcludedMembers")
-_CHANGEABLE = f"{_NAME} EndpointType {' '.join(_MEMBER_LISTS)}"
+MEMBER_LISTS = ("StaticMembers", "ExcludedMembers")
+_CHANGEABLE = f"{_NAME} EndpointType {' '.join(MEMBER_LISTS)}"
 #: By the cluster's status. An endpoint's own changes are complete when the request is answered.
 _STATUSES = {"creating": "creating", "deleting": "deleting", "stopped": "inactive", "failed": "inactive"}
 _LISTED_TYPES = ("WRITER", "READER", "ROUTING", "CUSTOM")
@@ -79,10 +79,10 @@ def _apply_parameters(call: Call, document: Document, endpoint: Params) -> None:
     endpoint["CustomEndpointType"] = (params.get("EndpointType") or endpoint.get("CustomEndpointType", "")).upper()
     if endpoint["CustomEndpointType"] not in ("READER", "ANY"):
         raise InvalidParameter("EndpointType must be READER or ANY.")
-    if all(params.get(member) for member in _MEMBER_LISTS):
+    if all(params.get(member) for member in MEMBER_LISTS):
         raise ApiError("InvalidParameterCombination", "Give either StaticMembers or ExcludedMembers.")
-    replaces_both = any(params.get(member) for member in _MEMBER_LISTS)
-    for member in _MEMBER_LISTS:
+    replaces_both = any(params.get(member) for member in MEMBER_LISTS)
+    for member in MEMBER_LISTS:
         if replaces_both or member in params:
             instances = [find_instance(call.manager, document, name)["attributes"] for name in params.get(member, ())]
             if any(instance["DBClusterIdentifier"] != cluster for instance in instances):
@@ -114,7 +114,7 @@ async def create_endpoint(call: Call) -> Params:
             "DBClusterEndpointResourceIdentifier": f"cluster-endpoint-{secrets.token_hex(13).upper()}",
             "Endpoint": _choose_address(manager, document, record["attributes"], name),
             "EndpointType": "CUSTOM",
-            **{member: [] for member in _MEMBER_LISTS},
+            **{member: [] for member in MEMBER_LISTS},
         }
         _apply_parameters(call, document, endpoint)
         add_initial_tags(call, document, format_arn(manager, _KIND, name), call.params)
@@ -232,7 +232,7 @@ def _remove_cluster_endpoints(manager: Manager, document: Document, record: hook
 def _remove_member(_manager: Manager, document: Document, record: hooks.Record) -> None:
     attributes = record["attributes"]
     for endpoint in list_custom_endpoints(document, attributes["DBClusterIdentifier"]):
-        for member in _MEMBER_LISTS:
+        for member in MEMBER_LISTS:
             endpoint[member] = [name for name in endpoint[member] if name != attributes["DBInstanceIdentifier"]]
 
 
@@ -243,7 +243,7 @@ def _rename_cluster(_manager: Manager, document: Document, record: hooks.Record,
 
 def _rename_member(_manager: Manager, document: Document, record: hooks.Record, old_name: str) -> None:
     for endpoint in list_custom_endpoints(document, record["attributes"]["DBClusterIdentifier"]):
-        for members in (endpoint[member] for member in _MEMBER_LISTS if old_name in endpoint[member]):
+        for members in (endpoint[member] for member in MEMBER_LISTS if old_name in endpoint[member]):
             members[members.index(old_name)] = record["attributes"]["DBInstanceIdentifier"]
 
 

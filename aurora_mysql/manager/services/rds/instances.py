@@ -33,7 +33,7 @@ SERVICE = Service("rds")
 
 MAX_INSTANCES, MAX_INSTANCES_PER_CLUSTER = 64, MAX_READERS + 1
 #: The limit of `[[instance]] id`.
-_MAX_NAME_CHARS = 60
+MAX_NAME_CHARS = 60
 #: A cluster's run/ and log/ have other files with these names.
 _RESERVED_NAMES = ("supervisor", "config")
 _INVALID_STATE, _NEW_NAME = "InvalidDBInstanceStateFault", "NewDBInstanceIdentifier"
@@ -90,35 +90,41 @@ async def describe_db_instances(call: Call) -> Params:
     lambda call: (*INSTANCE_RESOURCE(call), *CLUSTER_RESOURCE(call)),
 )
 async def create_db_instance(call: Call) -> Params:
-    manager, params = call.manager, call.params
-    name = _check_name(params, "DBInstanceIdentifier")
-    if not params.get("DBClusterIdentifier"):
+    _check_name(call.params, "DBInstanceIdentifier")
+    if not call.params.get("DBClusterIdentifier"):
         raise InvalidParameter("An Aurora instance needs a DBClusterIdentifier.")
-    await sync_home(manager)
-    async with manager.store.change() as document:
-        cluster = records.find_cluster(manager, document, params["DBClusterIdentifier"])
-        records.require_status(cluster, "available", "creating", "starting")
-        shared = cluster["attributes"]
-        siblings = records.list_instances(document, shared["DBClusterIdentifier"])
-        _check_room(document, name, len(siblings))
-        check_class(params["DBInstanceClass"], shared)
-        if (params.get("DBSubnetGroupName") or shared["DBSubnetGroup"]).lower() != shared["DBSubnetGroup"]:
-            raise ApiError("InvalidParameterCombination", "An instance has the DB subnet group of its cluster.")
-        record = add_instance_record(manager, document, cluster, name, params["DBInstanceClass"])
-        attributes = record["attributes"]
-        apply_instance_parameters(attributes, params)
-        attributes["AvailabilityZone"] = params.get("AvailabilityZone") or attributes["AvailabilityZone"]
-        if not cluster["is_home"]:  # the home cluster's supervisor chooses the address
-            address = choose_instance_address(manager, document, shared, name)
-            attributes["Endpoint"] = {"Address": address, "Port": shared["Port"]}
-        add_initial_tags(call, document, attributes["DBInstanceArn"], params)
-        for check in hooks.INSTANCE_CHECKS:
-            check(hooks.Change(call, document, record, params, is_new=True))
+    await sync_home(call.manager)
+    async with call.manager.store.change() as document:
+        record = add_instance(call, document, call.params)
     return await _respond(call, document, record)
 
 
+def add_instance(call: Call, document: Document, params: Params) -> hooks.Record:
+    """Add the instance that the parameters of CreateDBInstance describe, inside a `store.change()`."""
+    manager, name = call.manager, params["DBInstanceIdentifier"].lower()
+    cluster = records.find_cluster(manager, document, params["DBClusterIdentifier"])
+    records.require_status(cluster, "available", "creating", "starting")
+    shared = cluster["attributes"]
+    siblings = records.list_instances(document, shared["DBClusterIdentifier"])
+    _check_room(document, name, len(siblings))
+    check_class(params["DBInstanceClass"], shared)
+    if (params.get("DBSubnetGroupName") or shared["DBSubnetGroup"]).lower() != shared["DBSubnetGroup"]:
+        raise ApiError("InvalidParameterCombination", "An instance has the DB subnet group of its cluster.")
+    record = add_instance_record(manager, document, cluster, name, params["DBInstanceClass"])
+    attributes = record["attributes"]
+    apply_instance_parameters(attributes, params)
+    attributes["AvailabilityZone"] = params.get("AvailabilityZone") or attributes["AvailabilityZone"]
+    if not cluster["is_home"]:  # the home cluster's supervisor chooses the address
+        address = choose_instance_address(manager, document, shared, name)
+        attributes["Endpoint"] = {"Address": address, "Port": shared["Port"]}
+    add_initial_tags(call, document, attributes["DBInstanceArn"], params)
+    for check in hooks.INSTANCE_CHECKS:
+        check(hooks.Change(call, document, record, params, is_new=True))
+    return record
+
+
 def _check_name(params: Params, parameter: str) -> str:
-    name = check_identifier(params[parameter], parameter, _MAX_NAME_CHARS)
+    name = check_identifier(params[parameter], parameter, MAX_NAME_CHARS)
     if name in _RESERVED_NAMES:
         raise InvalidParameter(f"The {parameter} {name} is reserved.")
     return name

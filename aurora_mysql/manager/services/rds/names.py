@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 
 from aurora_mysql.manager.core.context import Call, FindResources, Manager
@@ -18,6 +19,14 @@ def check_identifier(text: str, parameter: str, max_chars: int = MAX_IDENTIFIER_
             " with no hyphen at the end."
         )
     return text.lower()
+
+
+def add_suffix(name: str, suffix: str, max_chars: int = MAX_IDENTIFIER_CHARS) -> str:
+    """Return an identifier with a suffix such as "-old1". A name that must be cut keeps a digest, to stay distinct."""
+    if len(name + suffix) > max_chars:
+        digest = hashlib.sha256(name.encode()).hexdigest()[:6]
+        name = f"{name[: max_chars - len(suffix) - len(digest) - 1].rstrip('-')}-{digest}"
+    return name + suffix
 
 
 def format_arn(manager: Manager, kind: str, name: str) -> str:

@@ -1,0 +1,65 @@
+"""Give green the names and endpoints of blue, inside one `store.change()`. This is the switchover's commit point."""
+
+from __future__ import annotations
+
+import itertools
+
+from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.core.store import Document
+from aurora_mysql.manager.services.blue_green import records
+from aurora_mysql.manager.services.blue_green.records import Deployment
+from aurora_mysql.manager.services.rds.custom_endpoints import MEMBER_LISTS, list_custom_endpoints
+from aurora_mysql.manager.services.rds.hooks import Record
+from aurora_mysql.manager.services.rds.instances import MAX_NAME_CHARS
+from aurora_mysql.manager.services.rds.names import add_suffix
+from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.renames import rename_cluster, rename_instance
+
+
+def exchange_names(manager: Manager, document: Document, deployment: Deployment) -> None:
+    """Rename blue to NAME-old1, and green to NAME. Raises ApiError, after which the document must be discarded."""
+    resources = records.index_resources(document)
+    blue, green = resources[deployment["cluster"]["blue"]], resources[deployment["cluster"]["green"]]
+    name, endpoint = blue["attributes"]["DBClusterIdentifier"], blue["attributes"]["Endpoint"]
+    members = [one for one in deployment["instances"] if one["blue"] in resources and one["green"] in resources]
+    successors = {_get_name(resources[one["blue"]]): resources[one["green"]] for one in members}
+    addresses = {one: document[INSTANCES][one]["attributes"]["Endpoint"]["Address"] for one in successors}
+    # The custom endpoints stay with the name, so the renames must not find them.
+    moved = list_custom_endpoints(document, name)
+    for custom in moved:
+        custom["DBClusterIdentifier"] = ""
+
+    instances = list_instances(document, name)
+    suffix = _choose_suffix(document, name, [_get_name(record) for record in instances])
+    rename_cluster(manager, document, blue, add_suffix(name, suffix))
+    for record in instances:
+        rename_instance(manager, document, record, add_suffix(_get_name(record), suffix, MAX_NAME_CHARS))
+    rename_cluster(manager, document, green, name)
+    for instance_name, record in successors.items():
+        rename_instance(manager, document, record, instance_name)
+
+    if green["attributes"]["Endpoint"] != endpoint or any(
+        record["attributes"]["Endpoint"]["Address"] != addresses[one] for one, record in successors.items()
+    ):
+        raise ApiError("InvalidVPCNetworkStateFault", "There are too few free addresses for the renamed blue cluster.")
+    for custom in moved:
+        custom["DBClusterIdentifier"] = name
+        custom |= {key: [one for one in custom[key] if one in successors] for key in MEMBER_LISTS}
+    for member in (deployment["cluster"], *members):
+        member.update(records.build_member(resources[member["blue"]], resources[member["green"]]))
+
+
+def _choose_suffix(document: Document, cluster: str, instances: list[str]) -> str:
+    taken = set(map(str.lower, document[INSTANCES]))
+    return next(
+        suffix
+        for suffix in (f"-old{number}" for number in itertools.count(1))
+        if add_suffix(cluster, suffix) not in document[CLUSTERS]
+        and taken.isdisjoint(add_suffix(name, suffix, MAX_NAME_CHARS) for name in instances)
+    )
+
+
+def _get_name(instance: Record) -> str:
+    return str(instance["attributes"]["DBInstanceIdentifier"])

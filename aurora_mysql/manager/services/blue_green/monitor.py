@@ -1,0 +1,92 @@
+"""Keep one task running for each deployment, which reports its state and runs its switchover."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.core.errors import ApiError
+from aurora_mysql.manager.services.blue_green import checks, records
+from aurora_mysql.manager.services.blue_green.records import Deployment, Status
+from aurora_mysql.manager.services.blue_green.statements import read_replica_status
+from aurora_mysql.manager.services.blue_green.switchover import Switchover
+from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.records import find_by_resource_id, list_instances
+
+log = logging.getLogger(__name__)
+
+_PROVISIONING_INTERVAL_S, _INTERVAL_S = 0.3, 3.0
+
+
+async def watch_deployments(manager: Manager) -> None:
+    tasks: dict[str, asyncio.Task[None]] = {}
+    try:
+        while True:
+            revision = manager.store.revision
+            tasks = {identifier: task for identifier, task in tasks.items() if not task.done()}
+            for identifier, deployment in records.get_deployments(manager.document).items():
+                if identifier not in tasks and deployment["status"] != Status.COMPLETED:
+                    tasks[identifier] = asyncio.create_task(_watch(manager, identifier))
+            await manager.store.wait_for_change(revision, _INTERVAL_S)
+    finally:
+        for task in tasks.values():
+            task.cancel()
+
+
+async def _watch(manager: Manager, identifier: str) -> None:
+    while deployment := records.get_deployments(manager.document).get(identifier):
+        revision, status = manager.store.revision, deployment["status"]
+        try:
+            if status == Status.COMPLETED:
+                return
+            if status == Status.SWITCHING:
+                await Switchover(manager, identifier).run()
+            else:
+                await _store_status(manager, identifier, deployment, *await _assess(manager, deployment))
+        except (ControlError, ApiError, OSError) as error:  # a cluster may be starting or failing over
+            log.debug("the state of %s is not known now: %s", identifier, error)
+        except Exception:
+            log.exception("the deployment %s can't be watched now", identifier)
+        interval_s = _PROVISIONING_INTERVAL_S if status == Status.PROVISIONING else _INTERVAL_S
+        await manager.store.wait_for_change(revision, interval_s)
+
+
+async def _assess(manager: Manager, deployment: Deployment) -> tuple[str, str]:
+    """Return the status and the details that the deployment should have. Raises ControlError."""
+    member, status, document = deployment["cluster"], deployment["status"], manager.document
+    blue, green = find_by_resource_id(manager, member["blue"]), find_by_resource_id(manager, member["green"])
+    assert blue is not None and green is not None
+    if green.attributes["Status"] == "failed":
+        return Status.INVALID, f"The cluster {green.identifier} can't be created. Its events say why"
+    states = {one["attributes"]["DBInstanceStatus"] for one in list_instances(document, green.identifier)}
+    is_creating = status == Status.PROVISIONING and "creating" in states
+    if is_creating or records.index_resources(document)[member["green"]]["operations"]:
+        return status, deployment["details"]
+    if defect := await checks.find_defect(deployment, blue, green):
+        return Status.INVALID, defect
+    if status == Status.FAILED:
+        return status, deployment["details"]
+    replica = await read_replica_status(green)
+    if replica.get("Replica_IO_Running") != "Yes":
+        status = Status.AVAILABLE if status == Status.INVALID else status
+        return status, f"Green is connecting to blue. {replica.get('Last_IO_Error', '')}".strip()
+    return Status.AVAILABLE, ""
+
+
+async def _store_status(manager: Manager, identifier: str, seen: Deployment, status: str, details: str) -> None:
+    if (status, details) == (seen["status"], seen["details"]):
+        return
+    async with manager.store.change() as document:
+        deployment = records.get_deployments(document).get(identifier)
+        if deployment is None or deployment["status"] != seen["status"]:
+            return  # a request has changed it meanwhile
+        deployment["status"], deployment["details"] = status, details
+        if status != seen["status"]:
+            blue = records.index_resources(document)[deployment["cluster"]["blue"]]["attributes"]
+            is_valid = status == Status.AVAILABLE
+            message = f"The blue/green deployment {deployment['name']} is {'available' if is_valid else 'invalid'}"
+            category = "notification" if is_valid else "failure"
+            text = message if is_valid else f"{message}: {details}"
+            record_event(document, "db-cluster", blue["DBClusterIdentifier"], [category], text)
