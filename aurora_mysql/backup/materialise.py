@@ -16,6 +16,7 @@ from pathlib import Path
 
 import duckdb
 import msgpack
+import pyarrow as pa
 
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
 from aurora_mysql.catalog.duckdb_schema import quote
@@ -37,6 +38,7 @@ from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, Row
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
+from aurora_mysql.util import system_memory
 from aurora_mysql.util.private_files import keep_files_private
 from aurora_mysql.util.redaction import redact, redacted_traceback
 from aurora_mysql.util.unused_packages import hide_pandas
@@ -45,6 +47,8 @@ from aurora_mysql.util.unused_packages import hide_pandas
 _BATCH_COMMITS = 50_000
 _BATCH_ROWS = 50_000
 _LOOKUP_BATCH_KEYS = 10_000
+#: DuckDB decompresses this many values of a column at once.
+_VECTOR_ROWS = 2048
 
 
 def materialise(
@@ -99,11 +103,17 @@ def _batches(commits: Iterator[Commit]) -> Iterator[list[Commit]]:
 
 
 class RestoredFile:
-    """Read-only, blocking access to a file built by this module. Use from one thread at a time."""
+    """Read-only, blocking access to a file built by this module. Use from one thread at a time.
 
-    def __init__(self, path: Path, root: RootKey | None = None) -> None:
+    `memory_bytes` limits DuckDB's cache, which otherwise grows with the data that is read.
+    """
+
+    def __init__(self, path: Path, root: RootKey | None = None, *, memory_bytes: int = 0) -> None:
+        self._memory_bytes = memory_bytes
         try:
             self._connection = open_read_only(path, root)
+            if memory_bytes:
+                self._limit_memory(memory_bytes)
         except duckdb.Error as error:
             raise StorageError(f"failed to open the restored file: {error}") from error
 
@@ -131,6 +141,38 @@ class RestoredFile:
         while rows := cursor.fetchmany(batch_rows):
             yield convert_fetched(rows, types)
 
+    def read_batches(self, table: Table, expressions: Sequence[str]) -> Iterator[pa.RecordBatch]:
+        """Yield the values of DuckDB `expressions` for all rows of `table`. Raises like :meth:`rows`.
+
+        If very large values exceed `memory_bytes`, this continues with a higher limit and smaller batches.
+        """
+        self._refuse_crashed(table)
+        limit_bytes, batch_rows, done_rows = self._memory_bytes, _VECTOR_ROWS, 0
+        query = f"SELECT {', '.join(expressions)} FROM main.{table.physical_name}"
+        while True:
+            try:
+                # With one thread, each scan returns the rows in the same order.
+                with self._connection.sql(f"{query} OFFSET {done_rows}").to_arrow_reader(batch_rows) as reader:
+                    for batch in reader:
+                        done_rows += batch.num_rows
+                        yield batch
+                break
+            except (duckdb.OutOfMemoryException, OSError) as error:
+                # Arrow's reader turns DuckDB's errors into OSError.
+                if not limit_bytes or "Out of Memory Error" not in str(error):
+                    raise
+            limit_bytes, batch_rows = 2 * limit_bytes, max(batch_rows // 4, 1)
+            if limit_bytes > system_memory.available_bytes() // 3:
+                raise StorageError(f"the values of {table.database}.{table.name} are too large for the free memory")
+            self._limit_memory(limit_bytes)
+        if limit_bytes != self._memory_bytes:
+            self._limit_memory(self._memory_bytes)
+
+    def has_row(self, table: Table, condition: str) -> bool:
+        """Return True if a row of `table` meets a DuckDB `condition`."""
+        query = f"SELECT 1 FROM main.{table.physical_name} WHERE {condition} LIMIT 1"
+        return bool(self._connection.execute(query).fetchall())
+
     def look_up(self, table: Table, keys: Sequence[Key]) -> Iterator[Row]:
         """Yield the rows of `table` that have one of the `keys`. Raises like :meth:`rows`."""
         self._refuse_crashed(table)
@@ -153,6 +195,9 @@ class RestoredFile:
         ((count,),) = self._connection.execute(f"SELECT count(*) FROM main.{table.physical_name}").fetchall()
         return int(count)
 
+    def _limit_memory(self, limit_bytes: int) -> None:
+        self._connection.execute(f"SET memory_limit = '{limit_bytes} bytes'")
+
     def _refuse_crashed(self, table: Table) -> None:
         marked = self._connection.execute("SELECT v FROM aurora_meta WHERE k = 'crashed_tables'").fetchall()
         if marked and table.id in decode_crashed_ids(bytes(marked[0][0])):
@@ -170,13 +215,19 @@ def start_replay_process(parser: argparse.ArgumentParser) -> tuple[argparse.Name
     parser.add_argument("--medium", type=ChunkBackend.from_json, default=ChunkBackend())
     parser.add_argument("--memory-bytes", type=int, default=512 << 20)
     options = parser.parse_args()
+    root = prepare_replay_process()
+    return options, BackupHistory(options.data_dir, options.cluster_id, options.vdl, options.medium, root)
+
+
+def prepare_replay_process() -> RootKey | None:
+    """Lower this process's priority, protect its files and memory, and return the root key from standard input."""
     hide_pandas()
     keep_files_private()
     root = RootKey.from_line(sys.stdin.buffer.readline())
     if root is not None:
         disable_core_dumps()
     os.nice(5)  # the running cluster has priority
-    return options, BackupHistory(options.data_dir, options.cluster_id, options.vdl, options.medium, root)
+    return root
 
 
 def main() -> int:

@@ -30,6 +30,7 @@ from aurora_mysql.cluster.commands.machines import FleetCommands, add_node_optio
 from aurora_mysql.cluster.commands.manager import ManagerCommands
 from aurora_mysql.cluster.commands.manager_state import ManagerStateCommands
 from aurora_mysql.cluster.commands.migrate import MigrateCommands, insert_default_action
+from aurora_mysql.cluster.commands.parquet import ParquetCommand
 from aurora_mysql.cluster.commands.reload import reload_security_groups
 from aurora_mysql.cluster.commands.service import ServiceCommands, separate_client_arguments
 from aurora_mysql.cluster.commands.start import initialise, start
@@ -144,7 +145,9 @@ def _build_parser() -> argparse.ArgumentParser:
     reader.add_argument("id", nargs="?", help="the reader to remove (default: the last one)")
     FleetCommands(_load_config, _call_supervisor).add_to(command)
     CopyCommands(_call_supervisor).add_to(command)
-    BackupCommands(_load_config, _call_supervisor).add_to(command)
+    backups = BackupCommands(_load_config, _call_supervisor)
+    backups.add_to(command)
+    ParquetCommand(_load_config, backups).add_to(command)
     BackupVerifyCommand(_load_config).add_to(command)
     BucketCommands(_load_config, _call_supervisor).add_to(command)
     MigrateCommands(_load_config).add_to(command)

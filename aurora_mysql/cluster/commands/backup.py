@@ -126,7 +126,7 @@ class BackupCommands:
     # -- snapshots ----------------------------------------------------------------------------------------------
 
     def create(self, options: argparse.Namespace) -> int:
-        _, history = self._open_history(options)
+        _, history = self.open_history(options)
         name = options.name or time.strftime("snapshot-%Y%m%d-%H%M%S", time.gmtime())
         history.store.check_new_name(name)
         with history.at(None) as state:
@@ -139,7 +139,7 @@ class BackupCommands:
         return 0
 
     def list(self, options: argparse.Namespace) -> int:
-        directory, history = self._open_history(options, offline=True)
+        directory, history = self.open_history(options, offline=True)
         snapshots = {snapshot.name: snapshot for snapshot in history.store.snapshots()}
         for identifier, known in self._read_api_snapshots(options, directory).items():
             if identifier in snapshots:
@@ -160,10 +160,10 @@ class BackupCommands:
         return 0
 
     def delete(self, options: argparse.Namespace) -> int:
-        directory, history = self._open_history(options, offline=True)
+        directory, history = self.open_history(options, offline=True)
         store, keyrings = history.store, open_keyrings(directory)
         known = self._read_api_snapshots(options, directory)
-        if options.name in [one.stored_name for one in known.values()] or self._find_api_snapshot(
+        if options.name in [one.stored_name for one in known.values()] or self.find_api_snapshot(
             options, directory, store
         ):
             raise ConfigError(f"the API has taken the snapshot {options.name}, so only the API deletes it")
@@ -182,8 +182,8 @@ class BackupCommands:
         if (options.name is None) == (options.source is None):
             raise ConfigError("specify either a snapshot name or --from DIR")
         if options.source is None:
-            directory, history = self._open_history(options, offline=True)
-            if (known := self._find_api_snapshot(options, directory, history.store)) is not None:
+            directory, history = self.open_history(options, offline=True)
+            if (known := self.find_api_snapshot(options, directory, history.store)) is not None:
                 options.name, options.source = known.stored_name, None if known.stored_name else known.path
         if options.source is not None:
             snapshot, chunks = open_export(options.source)
@@ -218,7 +218,7 @@ class BackupCommands:
             )
 
     def copy(self, options: argparse.Namespace) -> int:
-        directory, history = self._open_history(options, offline=True)
+        directory, history = self.open_history(options, offline=True)
         store, keyrings = history.store, open_keyrings(directory)
         snapshot = self._find_stored(options, directory, store)
         store.check_new_name(options.new_name)
@@ -245,7 +245,7 @@ class BackupCommands:
         return 0
 
     def export(self, options: argparse.Namespace) -> int:
-        directory, history = self._open_history(options, offline=True)
+        directory, history = self.open_history(options, offline=True)
         snapshot = self._find_stored(options, directory, history.store)
         guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
@@ -259,7 +259,7 @@ class BackupCommands:
         return 0
 
     def import_(self, options: argparse.Namespace) -> int:
-        directory, history = self._open_history(options, offline=True)
+        directory, history = self.open_history(options, offline=True)
         expected, _ = open_export(options.directory)
         guards = load_guards(get_exported_path(options.directory))
         progress = Progress("import", len(set(expected.all_chunks)), unit="chunks")
@@ -302,7 +302,7 @@ class BackupCommands:
 
     def clone(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
-        directory, history = self._open_history(options)
+        directory, history = self.open_history(options)
         with history.at(None) as state:
             return self._create_from_history(options, directory, history, state, target, is_clone=True)
 
@@ -320,7 +320,7 @@ class BackupCommands:
             raise ConfigError("--snapshot, --source-key and the bucket's options need --from")
         config = self._load_config(options)
         until_us = _parse_target_time(options.to, now_us)
-        directory, history = self._open_history(options)
+        directory, history = self.open_history(options)
         config = apply_backup_windows(config, ManagedSettings(directory, history.key).read(BACKUP))
         begin_us = now_us - round(config.backup_retention_s * 1e6)
         if until_us < begin_us:
@@ -406,7 +406,7 @@ class BackupCommands:
             print(f"aurora-mysql: warning: the API's snapshots show their stored names: {error}", file=sys.stderr)
             return {}
 
-    def _find_api_snapshot(
+    def find_api_snapshot(
         self, options: argparse.Namespace, directory: DataDir, store: CheckpointStore
     ) -> ApiSnapshot | None:
         """Return the API's snapshot that the command names, unless one of the cluster's own has that name."""
@@ -414,7 +414,7 @@ class BackupCommands:
         return None if known is None or store.manifests.has_snapshot(options.name) else known
 
     def _find_stored(self, options: argparse.Namespace, directory: DataDir, store: CheckpointStore) -> Checkpoint:
-        if (known := self._find_api_snapshot(options, directory, store)) is None:
+        if (known := self.find_api_snapshot(options, directory, store)) is None:
             return store.snapshot(options.name)
         if not known.stored_name:
             raise ConfigError(
@@ -432,7 +432,7 @@ class BackupCommands:
         except KeyUnavailableError:  # a snapshot needs at most its own key
             return Guards(omitted=["security groups and parameters, which can't be read without the cluster's key"])
 
-    def _open_history(self, options: argparse.Namespace, *, offline: bool = False) -> tuple[DataDir, BackupHistory]:
+    def open_history(self, options: argparse.Namespace, *, offline: bool = False) -> tuple[DataDir, BackupHistory]:
         """Open the backup history. With `offline`, neither unlock the key nor ask the writer for its VDL."""
         config = self._load_config(options)
         directory = DataDir(config.data_dir)

@@ -72,6 +72,10 @@ EXAMPLES = {
         "snapshot import /mnt/backup/nightly",
         "snapshot delete nightly",
     ),
+    "export-parquet": (
+        "export-parquet /mnt/warehouse/monday",
+        "export-parquet s3://warehouse/shop/monday --snapshot nightly --only shop.item",
+    ),
     "migrate": (
         "migrate check mysql://migration@db.example.com",
         "migrate start mysql://migration@db.example.com/shop --ssl-mode required",

@@ -1,1 +1,1 @@
-"""The S3 buckets that SQL statements may read and write."""
+"""The S3 buckets that SQL statements and exports may read and write."""

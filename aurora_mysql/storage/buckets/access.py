@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
@@ -39,6 +40,11 @@ def try_parse_uri(uri: str) -> ObjectName | None:
     return ObjectName(match[1], key)
 
 
+def is_in_bucket(name: ObjectName, urls: Iterable[str]) -> bool:
+    """Return True if `name` is in the bucket of one of the `urls`, whatever their paths."""
+    return any(name.bucket == urlsplit(url).hostname for url in urls)
+
+
 @dataclass(frozen=True, slots=True)
 class BucketAccess:
     """The operator's settings for S3 in SQL. Without `locations`, the statements are disabled.
@@ -64,7 +70,7 @@ class BucketAccess:
 
     def allows(self, name: ObjectName) -> bool:
         """Return True if statements may use the object `name`, and all objects whose keys begin like it."""
-        if name.bucket == urlsplit(self.backup_url).hostname:
+        if is_in_bucket(name, [self.backup_url]):
             return False
         folders = [folder for folder in map(try_parse_uri, self.locations) if folder is not None]
         return any(

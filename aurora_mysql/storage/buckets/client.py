@@ -49,13 +49,16 @@ class Bucket:
     """The objects of one bucket. Every method raises OSError if the service fails.
 
     The constructor blocks, so call it in a thread. It raises ConfigError, or OSError if the secret key is unreadable.
+    With `kms_key`, the service encrypts new objects with that key (SSE-KMS).
     """
 
-    def __init__(self, access: BucketAccess, name: str) -> None:
+    def __init__(self, access: BucketAccess, name: str, *, kms_key: str = "") -> None:
         settings = {"endpoint": access.endpoint, "region": access.region}
         if access.access_key_id:
             secret = decode_text(Path(access.secret_key_file).read_bytes()).strip()
             settings |= {"access_key_id": access.access_key_id, "secret_access_key": secret}
+        if kms_key:
+            settings |= {"aws_server_side_encryption": "aws:kms", "aws_sse_kms_key_id": kms_key}
         self._url = f"s3://{name}"
         self._client = BucketClient(self._url, settings, allow_http=access.allow_http, ca=access.ca)
         self._obstore = self._client.obstore

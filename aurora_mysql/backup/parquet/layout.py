@@ -1,0 +1,65 @@
+"""Choose the tables of an export, and name its files. This module does no I/O."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+
+from aurora_mysql.backup.redo_diff import SCRATCH_DATABASE
+from aurora_mysql.catalog.model import INTERNAL_DATABASE, Catalog, Table
+from aurora_mysql.catalog.postgresql import is_temporary_name
+
+#: Two such names fit into a file name of 255 bytes.
+_MAX_NAME_BYTES = 120
+_HASH_CHARS = 16
+#: The last digits of the UUID in a file's name are the number of the attempt.
+_ATTEMPT_DIGITS = 4
+
+
+def select_tables(catalog: Catalog, only: Collection[str]) -> tuple[list[Table], list[str]]:
+    """Return the tables that `only` names (all if it is empty), and its entries that name no database or table."""
+    databases = set(catalog.databases) - {INTERNAL_DATABASE, SCRATCH_DATABASE}
+    tables = [
+        table
+        for _, table in sorted(catalog.tables.items())
+        if table.database in databases and not is_temporary_name(table.name)
+    ]
+    known = databases.union(*map(_list_selectors, tables))
+    selected = [table for table in tables if not only or not _list_selectors(table).isdisjoint(only)]
+    return selected, [entry for entry in only if entry not in known]
+
+
+def _list_selectors(table: Table) -> set[str]:
+    """Return the entries that select a table. Outside PostgreSQL's schema public, its name is ``schema.table``."""
+    database, qualified = table.database, table.name if "." in table.name else f"public.{table.name}"
+    return {database, *(f"{database}.{name}" for name in (table.name, qualified, qualified.partition(".")[0]))}
+
+
+def encode_name(name: str, *, keeps_dots: bool = False) -> str:
+    """Return a name that is safe in paths, URLs and glob patterns. Different names give different results."""
+    kept = "_-." if keeps_dots else "_-"
+    encoded = "".join(
+        char if char.isalnum() or char in kept else "".join(f"%{byte:02X}" for byte in char.encode(errors="replace"))
+        for char in name
+    )
+    if len(encoded.encode()) <= _MAX_NAME_BYTES:
+        return encoded
+    start = encoded.encode()[: _MAX_NAME_BYTES - _HASH_CHARS - 1].decode(errors="ignore")
+    return f"{start}~{hashlib.sha256(encoded.encode()).hexdigest()[:_HASH_CHARS]}"
+
+
+def format_part_key(table: Table, number: int, export_id: str, attempt: int) -> str:
+    """Return the path of a table's file below the export's folder, in Aurora's layout."""
+    database = encode_name(table.database)
+    folder = f"{database}/{database}.{encode_name(table.name, keeps_dots=True)}/1"
+    return f"{folder}/part-{number:05d}-{export_id[:-_ATTEMPT_DIGITS]}{attempt:0{_ATTEMPT_DIGITS}x}-c000.gz.parquet"
+
+
+def is_part_of(key: str, export_id: str) -> bool:
+    """Return True for the files of any attempt at this export."""
+    return export_id[:-_ATTEMPT_DIGITS] in key.rpartition("/")[2]
+
+
+def format_info_key(folder: str) -> str:
+    """Return the name of the file that lists the contents of the export in `folder`."""
+    return f"export_info_{encode_name(folder.rpartition('/')[2])}.json"
