@@ -32,6 +32,8 @@ SNAPSHOTS, ARN_KIND, EVENT_SOURCE = "rds.snapshots", "cluster-snapshot", "db-clu
 #: The ids of recently deleted snapshots, whose files may still exist.
 DELETED_SNAPSHOTS = "rds.deleted_snapshots"
 _MAX_DELETED = 1000
+#: The tasks that export to Parquet, by identifier in lower case. An unfinished one has a `source` too.
+EXPORT_TASKS = "rds.export_tasks"
 #: A cluster's record has under this key the stored names of the snapshots that have yet to be deleted.
 DROPPED = "dropped_snapshots"
 NAME = "DBClusterSnapshotIdentifier"
@@ -158,6 +160,7 @@ def find_available_snapshot(manager: Manager, document: Document, text: str) -> 
 
 
 def is_being_read(document: Document, key: str, value: str) -> bool:
-    """Return True if an unfinished snapshot or restore has this "cluster" or "snapshot" in its source."""
+    """Return True if an unfinished snapshot, restore or export task has this "cluster" or "snapshot" in its source."""
     restores = (record for record in document[CLUSTERS].values() if record["attributes"]["Status"] == "creating")
-    return any(record.get("source", {}).get(key) == value for record in (*restores, *document[SNAPSHOTS].values()))
+    readers = (*restores, *document[SNAPSHOTS].values(), *document[EXPORT_TASKS].values())
+    return any(record.get("source", {}).get(key) == value for record in readers)

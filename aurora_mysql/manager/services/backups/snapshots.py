@@ -178,7 +178,7 @@ async def delete_snapshot(call: Call) -> Params:
         if description["SnapshotType"] == AUTOMATED:
             raise ApiError(INVALID_STATE, "Only manual snapshots can be deleted. Shorten the retention period instead.")
         if is_being_read(document, "snapshot", record["id"]):
-            raise ApiError(INVALID_STATE, f"DBClusterSnapshot {name} is being copied or restored.")
+            raise ApiError(INVALID_STATE, f"DBClusterSnapshot {name} is being copied, restored or exported.")
         records.remove_record(document, name)
         record_event(document, EVENT_SOURCE, name, ["deletion"], "Deleted manual cluster snapshot")
     if "source" not in record:

@@ -174,7 +174,8 @@ def _follow_rename(_: Manager, document: Document, cluster: hooks.Record, old_na
     name = cluster["attributes"]["DBClusterIdentifier"]
     for record in records.list_of_cluster(document, cluster["attributes"]["DbClusterResourceId"]):
         record["attributes"]["DBClusterIdentifier"] = name
-    for reader in (*document[CLUSTERS].values(), *document[records.SNAPSHOTS].values()):
+    tables = (CLUSTERS, records.SNAPSHOTS, records.EXPORT_TASKS)
+    for reader in (reader for table in tables for reader in document[table].values()):
         if reader.get("source", {}).get("cluster") == old_name:
             reader["source"]["cluster"] = name
 

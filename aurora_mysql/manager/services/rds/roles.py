@@ -20,17 +20,20 @@ from aurora_mysql.manager.services.rds.records import find_cluster
 
 MAX_ROLES = 5
 _PARAMETERS = "DBClusterIdentifier RoleArn FeatureName"
-_RDS = "rds.amazonaws.com"
+RDS = "rds.amazonaws.com"
 
 
-def _find_problem(manager: Manager, document: Document, arn: str, cluster_arn: str) -> str | None:
-    """Return the reason why the cluster can't assume a role now, or None if it can."""
-    role = next((role for role in document["iam"].get("roles", {}).values() if role["arn"] == arn), None)
-    if role is None:
+def find_role(document: Document, arn: str) -> hooks.Record | None:
+    return next((role for role in document["iam"].get("roles", {}).values() if role["arn"] == arn), None)
+
+
+def find_problem(manager: Manager, document: Document, arn: str, source_arn: str, service: str = RDS) -> str | None:
+    """Return the reason why `service` can't assume a role for a cluster or a snapshot now, or None if it can."""
+    if (role := find_role(document, arn)) is None:
         return f"The role {arn} does not exist."
-    context = describe_request(None, manager.region, time.time()) | describe_source(cluster_arn)
-    if not trusts_service(role["trust"], _RDS, context):
-        return f"The trust policy of {arn} does not let the service {_RDS} assume that role for {cluster_arn}."
+    context = describe_request(None, manager.region, time.time()) | describe_source(source_arn)
+    if not trusts_service(role["trust"], service, context):
+        return f"The trust policy of {arn} does not let the service {service} assume that role for {source_arn}."
     return None
 
 
@@ -38,7 +41,7 @@ def _list_roles(manager: Manager, cluster: ClusterRef) -> list[Params]:
     """Return the cluster's roles with their current status. A role may have been deleted or changed in IAM."""
     cluster_arn = cluster.attributes["DBClusterArn"]
     return [
-        role | {"Status": "INVALID"} if _find_problem(manager, manager.document, role["RoleArn"], cluster_arn) else role
+        role | {"Status": "INVALID"} if find_problem(manager, manager.document, role["RoleArn"], cluster_arn) else role
         for role in cluster.attributes["AssociatedRoles"]
     ]
 
@@ -70,7 +73,7 @@ async def add_role(call: Call) -> Params:
     async with manager.store.change() as document:
         attributes = find_cluster(manager, document, call.params["DBClusterIdentifier"])["attributes"]
         roles, name = attributes["AssociatedRoles"], attributes["DBClusterIdentifier"]
-        if problem := _find_problem(manager, document, arn, attributes["DBClusterArn"]):
+        if problem := find_problem(manager, document, arn, attributes["DBClusterArn"]):
             raise InvalidParameter(problem)
         if any(role["RoleArn"] == arn and role.get("FeatureName") == (feature or None) for role in roles):
             raise ApiError("DBClusterRoleAlreadyExists", f"DBCluster {name} already has the role {arn}.")
