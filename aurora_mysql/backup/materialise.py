@@ -28,6 +28,7 @@ from aurora_mysql.engine.columnstore.applier import Applier
 from aurora_mysql.engine.columnstore.apply_queue import count_commit_rows
 from aurora_mysql.engine.columnstore.crashed_tables import decode_crashed_ids
 from aurora_mysql.engine.columnstore.database import ColumnStore, open_read_only
+from aurora_mysql.engine.commit_log import is_large
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
 from aurora_mysql.engine.rows.duckdb_values import convert_fetched, fetch_all
@@ -36,6 +37,7 @@ from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.redo.catalog_codec import decode_catalog
 from aurora_mysql.redo.codec import CommitAssembler
 from aurora_mysql.redo.record import Commit, Row
+from aurora_mysql.redo.spilled_changes import measure_change
 from aurora_mysql.sql.functions.bootstrap import bootstrap
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.util import system_memory
@@ -52,9 +54,15 @@ _VECTOR_ROWS = 2048
 
 
 def materialise(
-    state: RestorePoint, store_file: Path, *, threads: int, memory_bytes: int, root: RootKey | None = None
+    state: RestorePoint,
+    store_file: Path,
+    *,
+    threads: int,
+    memory_bytes: int,
+    root: RootKey | None = None,
+    checkpoint_bytes: int = sys.maxsize,
 ) -> None:
-    """Write `state` to the new file `store_file`, encrypted with `root` if that is given.
+    """Write `state` to the new file `store_file`, encrypted with `root` if that is given. See :func:`replay`.
 
     Raises:
         StorageError: if a chunk or a record can't be read, or the redo can't be applied.
@@ -65,20 +73,35 @@ def materialise(
     )
     try:
         # The file is new, so only the row can be at fault if one is rejected.
-        replay(state, column_store, failed_before=range(sys.maxsize))
+        replay(state, column_store, failed_before=range(sys.maxsize), checkpoint_bytes=checkpoint_bytes)
     finally:
         column_store.close()
 
 
-def replay(state: RestorePoint, column_store: ColumnStore, *, failed_before: range) -> None:
-    """Apply the redo of `state` to the file of its checkpoint. See `CrashedTables` for `failed_before`."""
+def replay(
+    state: RestorePoint, column_store: ColumnStore, *, failed_before: range, checkpoint_bytes: int = sys.maxsize
+) -> None:
+    """Apply the redo of `state` to the file of its checkpoint. See `CrashedTables` for `failed_before`.
+
+    A checkpoint needs memory for all rows since the last one, so one follows each `checkpoint_bytes` of rows.
+    """
     applier = Applier(column_store, failed_before, large_rows=LARGE_TABLE_ROWS)
     counters = AutoIncrement(column_store.meta("counters"))
+    applied_bytes = 0
     for batch in _batches(_commits(state, column_store.path.parent)):
         for commit in batch:
             counters.record_commit(commit)
         applier.apply(batch, counters.encode_if_changed())
+        applied_bytes += sum(map(_measure_commit, batch))
+        if applied_bytes >= checkpoint_bytes:
+            applier.checkpoint()
+            applied_bytes = 0
     applier.checkpoint()
+
+
+def _measure_commit(commit: Commit) -> int:
+    """Return the approximate size of a commit's rows. The redo of a large one is compressed."""
+    return sum(map(measure_change, commit.changes)) if is_large(commit) else commit.size_bytes
 
 
 def _commits(state: RestorePoint, directory: Path) -> Iterator[Commit]:

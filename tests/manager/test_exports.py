@@ -9,6 +9,7 @@ import subprocess
 import threading
 from contextlib import closing, contextmanager
 from decimal import Decimal
+from unittest import mock
 
 import duckdb
 import pyarrow as pa
@@ -16,6 +17,11 @@ import pyarrow.parquet as pq
 import pytest
 from botocore.exceptions import ClientError
 
+from aurora_mysql.backup import materialise
+from aurora_mysql.cluster.state.data_dir import DataDir
+from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.manager.services.backups.files import SourceCluster
+from aurora_mysql.util.subprocesses import module_command
 from tests.support.cluster import wait_for
 from tests.support.column_samples import SESSION_SETUP, build_samples
 from tests.support.manager import ManagerProcess, connect, query
@@ -56,6 +62,7 @@ class Exports:
         self._is_open.set()
         self._serve, store.server._server.app = store.server._server.app, self._serve_when_open
         self.cluster = manager.create_cluster("shop", DatabaseName="shop", StorageEncrypted=True)
+        self.directory = manager.data_dir / "manager" / "clusters" / self.cluster["DbClusterResourceId"]
         with connect(self.cluster) as connection, connection.cursor() as cursor:
             for sql in STATEMENTS:
                 cursor.execute(sql)
@@ -116,10 +123,8 @@ class Exports:
         return {one["table"]: pq.read_table(io.BytesIO(fetch(*one["files"]))).to_pydict() for one in tables}
 
     def run_command(self, *arguments):
-        directory = self.manager.data_dir / "manager" / "clusters" / self.cluster["DbClusterResourceId"]
-        config = ["--config", str(directory / "cluster.toml"), "--data-dir", str(directory)]
-        command = self.manager._build_command("export-parquet", *map(str, arguments))[:-4] + config
-        return subprocess.run(command, capture_output=True, text=True, timeout=120)
+        command = module_command("aurora_mysql.cluster.cli", "export-parquet", f"--data-dir={self.directory}")
+        return subprocess.run([*command, *map(str, arguments)], capture_output=True, text=True, timeout=120)
 
     def list_temporary_files(self):
         return list(self.manager.data_dir.glob("manager/exports/*/*"))
@@ -182,6 +187,23 @@ def test_pyarrow_and_duckdb_read_the_values_of_every_type(exports, tmp_path):
     assert schemas["altered"].names == ['la"te', "a", "g", "h"]
     assert schemas["dates"].types == [pa.date32(), pa.timestamp("us"), pa.timestamp("us", "UTC")]
     assert sorted(path.name for path in (tmp_path / "all").iterdir())[:2] == ["%2E%2E%2Fa%20b", "export_info_all.json"]
+
+
+def test_a_long_replay_takes_checkpoints_to_free_its_memory(exports, tmp_path, monkeypatch):
+    monkeypatch.setattr(materialise, "_BATCH_COMMITS", 12)
+    history, path = SourceCluster(DataDir(exports.directory), None, "").open_history(), tmp_path / "file.duckdb"
+    spy = mock.patch.object(Applier, "checkpoint", autospec=True, side_effect=Applier.checkpoint)
+    with history.at(None) as point, spy as checkpoint:
+        materialise.materialise(point, path, threads=1, memory_bytes=256 << 20, root=history.key, checkpoint_bytes=1)
+    assert checkpoint.call_count > 1
+    with closing(materialise.RestoredFile(path, history.key)) as restored:
+        assert restored.count_rows(restored.catalog().tables["shop", "secret"]) == len(PLANTED.texts)
+
+
+def test_the_command_refuses_unsafe_destinations(exports, tmp_path):
+    inside = exports.run_command(exports.directory / "plain")
+    assert inside.returncode == 1 and "inside the data directory" in inside.stderr
+    assert "--kms-key needs a bucket" in exports.run_command(tmp_path, "--kms-key", "alias/mine").stderr
 
 
 def test_the_command_exports_a_snapshot_to_a_bucket_and_overwrites_nothing(exports):

@@ -20,11 +20,12 @@ from aurora_mysql.backup.materialise import RestoredFile, prepare_replay_process
 from aurora_mysql.backup.parquet.exporter import Exporter
 from aurora_mysql.backup.parquet.job import Job, Report
 from aurora_mysql.backup.parquet.launcher import remove_work_dir
-from aurora_mysql.backup.parquet.restore import MEMORY_BYTES, restore_source
+from aurora_mysql.backup.parquet.restore import restore_source
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import AuroraError, StorageError
 from aurora_mysql.util.redaction import redact, redacted_traceback
 
+_READ_MEMORY_BYTES = 128 << 20
 _REPORT_INTERVAL_S = 0.1
 _MAX_FAILURE_CHARS = 2000
 
@@ -57,12 +58,14 @@ def _export(job: Job, root: RootKey | None, reporter: _Reporter) -> Report:
         time_us = restore_source(job.source, path, root)
     except StorageError as error:  # the copies on other machines may be restarting
         return _describe_failure(error, root, is_transient=True)
-    with closing(RestoredFile(path, root, memory_bytes=MEMORY_BYTES)) as restored:
+    with closing(RestoredFile(path, root, memory_bytes=_READ_MEMORY_BYTES)) as restored:
         return exporter.write_tables(restored, time_us)
 
 
 def _describe_failure(error: Exception, root: RootKey | None, *, is_transient: bool = False) -> Report:
-    if isinstance(error, AuroraError | OSError | duckdb.Error):
+    if isinstance(error, OSError) and error.filename:
+        message = f"{error.filename}: {error.strerror}"
+    elif isinstance(error, AuroraError | OSError | duckdb.Error):
         message = str(error if root is None else redact(error))
     else:
         message = redacted_traceback(error)
@@ -83,6 +86,7 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C also reaches the parent, which ends this process
     root = prepare_replay_process()
     job = Job.from_line(sys.stdin.buffer.readline())
+    signal.signal(signal.SIGTERM, lambda *_: _abandon(job))
     threading.Thread(target=_exit_with_parent, args=(job,), daemon=True).start()
     reporter = _Reporter(job)
     try:
