@@ -36,6 +36,7 @@ _MODULES = (
     "backups.buckets",
     "backups.restores",
     "backups.backtracks",
+    "exports.actions",
     "sts",
     "iam.users",
     "iam.groups",

@@ -17,6 +17,7 @@ MODULES = (
     *PARENT_MODULES,
     "aurora_mysql.cluster.instance.continuation_main",
     "aurora_mysql.backup.materialise",
+    "aurora_mysql.backup.parquet.main",
     "aurora_mysql.cluster.fleet.etcd_main",
     "aurora_mysql.cluster.fleet.helper_main",
     "aurora_mysql.replication.replica.receiver_main",
