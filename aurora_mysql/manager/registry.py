@@ -37,6 +37,7 @@ _MODULES = (
     "backups.restores",
     "backups.backtracks",
     "blue_green.actions",
+    "exports.actions",
     "sts",
     "iam.users",
     "iam.groups",
