@@ -45,7 +45,7 @@ class ForkServer:
 
     def __init__(self, module: str) -> None:
         self._module = module
-        self._process: subprocess.Popen[bytes] | None = None
+        self._process: subprocess.Popen[bytes] | _InheritedChild | None = None
         self._socket: socket.socket | None = None
         self._pending_forks: deque[asyncio.Future[int]] = deque()
         self._exit_codes: dict[int, asyncio.Future[int | None]] = {}
@@ -53,6 +53,11 @@ class ForkServer:
     def prepare(self) -> None:
         """Start the fork server ahead of the first fork. Raises OSError."""
         self._connect()
+
+    def adopt(self, pid: int, descriptor: int) -> None:
+        """Use the result of a :func:`start_fork_server` by this process's previous program."""
+        self._process, self._socket = _InheritedChild(pid), socket.socket(fileno=descriptor)
+        asyncio.get_running_loop().add_reader(self._socket, self._on_readable)
 
     async def fork(self, arguments: Sequence[str], log_file: IO[bytes], key: bytes) -> int:
         """Start an instance that reads `key` from its standard input and writes to `log_file`. Return its pid.
@@ -112,18 +117,8 @@ class ForkServer:
 
     def _connect(self) -> socket.socket:
         if self._socket is None:
-            ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-            # OpenBLAS is unused, and its threads would make fork() unsafe.
-            environment = {"OPENBLAS_NUM_THREADS": "1", **os.environ}
-            environment.pop("AURORA_MYSQL_ADMIN_PASSWORD", None)
-            command = subprocesses.module_command("aurora_mysql.cluster.fork_server", self._module)
-            recursion_limit.raise_stack_limit()
-            with theirs:
-                self._process = subprocess.Popen(
-                    command, stdin=theirs.fileno(), start_new_session=True, env=environment
-                )
-            self._socket = ours
-            asyncio.get_running_loop().add_reader(ours, self._on_readable)
+            self._process, self._socket = start_fork_server(self._module)
+            asyncio.get_running_loop().add_reader(self._socket, self._on_readable)
         return self._socket
 
     def _on_readable(self) -> None:
@@ -152,6 +147,34 @@ class ForkServer:
             forked.set_result(pid)
         else:
             forked.set_exception(ConfigError(f"failed to start a process: {answer['error']}"))
+
+
+def start_fork_server(module: str) -> tuple[subprocess.Popen[bytes], socket.socket]:
+    """Start a fork server, and return it with the connection to it. Raises OSError."""
+    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    # OpenBLAS is unused, and its threads would make fork() unsafe.
+    environment = {"OPENBLAS_NUM_THREADS": "1", **os.environ}
+    environment.pop("AURORA_MYSQL_ADMIN_PASSWORD", None)
+    command = subprocesses.module_command("aurora_mysql.cluster.fork_server", module)
+    recursion_limit.raise_stack_limit()
+    with theirs:
+        return subprocess.Popen(command, stdin=theirs.fileno(), start_new_session=True, env=environment), ours
+
+
+class _InheritedChild:
+    """A child that this process started before it replaced its program."""
+
+    def __init__(self, pid: int) -> None:
+        self._pid = pid
+
+    def kill(self) -> None:
+        with contextlib.suppress(ChildProcessError):  # it has been reaped, so its pid may be another process's
+            if not os.waitpid(self._pid, os.WNOHANG)[0]:
+                os.kill(self._pid, signal.SIGKILL)
+
+    def wait(self) -> None:
+        with contextlib.suppress(ChildProcessError):
+            os.waitpid(self._pid, 0)
 
 
 def _kill_abandoned(pid: int) -> None:

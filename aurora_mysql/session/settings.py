@@ -30,6 +30,8 @@ class ServerOptions:
     """
 
     data_dir: Path
+    #: Where the supervisor keeps the listeners of a cluster that pauses (network/listeners.py).
+    run_dir: Path | None = field(default=None, kw_only=True)
     tls: bool = True
     secrets_key: bytes | None = field(default=None, repr=False)
     tls_cert: Path | None = None

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.storage.checkpoints.shortening import describe_cause
 
 #: A commit needs this many of the six storage copies.
 _WRITE_QUORUM = 4
 _MAX_ARCHIVE_LAG_S = 60
+_SERVING = ("available", PAUSED)
 
 
 def assess_health(document: Mapping[str, Any]) -> dict[str, Any]:
@@ -37,7 +39,7 @@ def _find_outages(document: Mapping[str, Any]) -> Iterator[str]:
     encryption, volume = document["encryption"], document["volume"]
     if encryption["enabled"] and encryption["state"] != "available":
         yield "the encryption key is unavailable"
-    has_writer = any(item["role"] == "writer" and item["state"] == "available" for item in document["instances"])
+    has_writer = any(item["role"] == "writer" and item["state"] in _SERVING for item in document["instances"])
     # Without a supervisor, the document lists only this machine's instances, and the writer may be elsewhere.
     if not has_writer:
         yield "there is no writer" + ("" if document.get("supervisor", True) else " on this machine")
@@ -53,7 +55,7 @@ def _find_outages(document: Mapping[str, Any]) -> Iterator[str]:
 def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
     if not document.get("supervisor", True):
         yield "no supervisor is running"
-    if (router := document.get("router")) is not None and router["state"] != "available":
+    if (router := document.get("router")) is not None and router["state"] not in _SERVING:
         yield f"the router is {router['state']}"
     if (machines := document.get("machines")) is not None:
         yield from (f"{row['name']}: {row['state']}" for row in machines["list"] if row["state"] != "ok")
@@ -63,7 +65,7 @@ def _find_faults(document: Mapping[str, Any]) -> Iterator[str]:
             yield f"etcd: {machines['etcd'].removeprefix('degraded: etcd on ')}"
         if machines.get("held_up"):
             yield f"rebalancing is blocked: {machines['held_up']}"
-    yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] != "available")
+    yield from (f"{item['id']} is {item['state']}" for item in document["instances"] if item["state"] not in _SERVING)
     for error in filter(None, (item.get("replication_error") for item in document["instances"])):
         outcome = "has stopped with" if error["is_stopped"] else "is trying to reconnect after"
         yield f"replication from the source {outcome} error {error['number']} (see SHOW REPLICA STATUS)"

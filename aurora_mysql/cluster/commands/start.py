@@ -10,6 +10,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from aurora_mysql.cluster.commands.background import (
@@ -25,8 +26,10 @@ from aurora_mysql.cluster.fleet.forced_recovery import is_recovery_unfinished
 from aurora_mysql.cluster.fleet.join import NodeOptions, Token, bootstrap_first_node, check_address, join
 from aurora_mysql.cluster.fleet.sidecars import GATEWAY
 from aurora_mysql.cluster.fleet.token_source import TokenSource
+from aurora_mysql.cluster.fork_server import ForkServer
 from aurora_mysql.cluster.process.log_file import LogFile
 from aurora_mysql.cluster.process.logs import set_up_logging
+from aurora_mysql.cluster.process.paused_state import PausedState
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import OFF, ClusterConfig
@@ -35,12 +38,14 @@ from aurora_mysql.cluster.state.instance_list import check_free, choose_ports, p
 from aurora_mysql.cluster.state.manager_dir import MANAGER
 from aurora_mysql.cluster.state.postgresql_ports import choose_postgresql_ports
 from aurora_mysql.cluster.state.routing_port import choose_routing_port
+from aurora_mysql.cluster.supervisor.auto_pause import AutoPause
 from aurora_mysql.cluster.supervisor.handlers import Requests
+from aurora_mysql.cluster.supervisor.key_policy import INACCESSIBLE
 from aurora_mysql.cluster.supervisor.supervisor import INSTANCE_MODULE, Supervisor
 from aurora_mysql.encryption.core_dumps import disable_core_dumps
 from aurora_mysql.encryption.keyring import Keyring
 from aurora_mysql.encryption.root_key import RootKey
-from aurora_mysql.errors import ConfigError, KeyUnavailableError, QuorumLostError
+from aurora_mysql.errors import AuroraError, ConfigError, KeyUnavailableError, QuorumLostError
 from aurora_mysql.network.addresses import listen_address
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.storage.quorum.layout import default_layout
@@ -128,14 +133,20 @@ async def start(
         raise ConfigError(
             f"there is no cluster in {directory.root}: is its disk mounted? `aurora-mysql init` creates or joins one"
         )
-    state, root, is_first_node = await _prepare(config, readers, make_volume, output, own, source, keep_instances)
-    if start_options is not None:
-        start_options.save(directory)
+    if (paused := PausedState.receive()) is not None:
+        (state, root), is_first_node = _prepare_resume(config, paused), False
+    else:
+        state, root, is_first_node = await _prepare(config, readers, make_volume, output, own, source, keep_instances)
+        if start_options is not None:
+            start_options.save(directory)
     _print_progress(f"starting {', '.join(spec.id for spec in state.members)} (logs are in {directory.logs})")
     if state.postgresql_port:
         module = _POSTGRESQL_MODULE
-    supervisor = Supervisor(config, directory, state, root=root, module=module)
-    running = asyncio.create_task(supervisor.run(stop, Requests(supervisor).handle))
+    supervisor = Supervisor(config, directory, state, root=root, module=module, paused=paused)
+    auto_pause = AutoPause(supervisor, Requests(supervisor).handle, stop, module, paused)
+    running = asyncio.create_task(supervisor.run(stop, auto_pause.handle))
+    pausing = asyncio.create_task(auto_pause.run(), name="auto-pause")
+    running.add_done_callback(lambda _: pausing.cancel())
     ready = asyncio.create_task(supervisor.ready.wait())
     progress = asyncio.create_task(_report_progress(supervisor, stop))
     await asyncio.wait((running, ready), return_when=asyncio.FIRST_COMPLETED)
@@ -269,15 +280,7 @@ async def _prepare(
     choose_postgresql_ports(config, directory, state, is_running=is_running)
     if note := choose_routing_port(config, directory, state):
         _print_progress(note)
-    stream = directory.log("supervisor").open("a", buffering=1)
-    log_file = LogFile(directory.log("supervisor"), stream, (stream.fileno(),), max_bytes=config.log_bytes)
-    set_up_logging("supervisor", config.log_level, log_file, confidential=root is not None)
-    # Errors need the operator's attention, so they also go to the terminal.
-    errors = logging.StreamHandler(sys.stderr)
-    errors.setLevel(logging.ERROR)
-    logging.getLogger().addHandler(errors)
-    if root is not None:
-        disable_core_dumps()
+    _start_logging(config, directory, root)
     state.medium.claim(state.cluster_id)
     if fresh:
         output(f"new cluster in {directory.root}")
@@ -298,6 +301,43 @@ async def _prepare(
         where = "`aurora-mysql key admin-password` shows it again" if root else f"kept in {directory.password_path}"
         output(f"administrator: {config.admin_user}, password: {directory.password(root)} ({where})")
     return state, root, is_first_node
+
+
+def _prepare_resume(config: ClusterConfig, paused: PausedState) -> tuple[ClusterState, RootKey | None]:
+    """Return the state and the key of a paused cluster. Without its key, it stays paused and its clients are dropped.
+
+    This process has the ports already, and a bucket that is down must not keep the clients out.
+    """
+    directory = DataDir(config.data_dir)
+    state = directory.load(replace(config, name=directory.load().name))  # the file may be ahead in a rename
+    try:
+        root = unlock_cluster(directory, state, key=config.encryption_key)
+    except AuroraError as error:
+        _start_logging(config, directory, None)
+        log.error("the cluster stays paused: %s", error)
+        paused.status["encryption"] |= {"state": INACCESSIBLE, "reason": str(error)}
+        forks = ForkServer(paused.module)
+        forks.adopt(*paused.fork_server)
+        forks.close()
+        paused.fork_server = []
+        for held in (paused.control, *paused.listeners):
+            while held.clients:
+                os.close(held.clients.pop())
+        paused.pause()
+    _start_logging(config, directory, root)
+    return state, root
+
+
+def _start_logging(config: ClusterConfig, directory: DataDir, root: RootKey | None) -> None:
+    stream = directory.log("supervisor").open("a", buffering=1)
+    log_file = LogFile(directory.log("supervisor"), stream, (stream.fileno(),), max_bytes=config.log_bytes)
+    set_up_logging("supervisor", config.log_level, log_file, confidential=root is not None)
+    # Errors need the operator's attention, so they also go to the terminal.
+    errors = logging.StreamHandler(sys.stderr)
+    errors.setLevel(logging.ERROR)
+    logging.getLogger().addHandler(errors)
+    if root is not None:
+        disable_core_dumps()
 
 
 async def _print_join_command(fleet: Fleet, output: Callable[[str], None]) -> None:

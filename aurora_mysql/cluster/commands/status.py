@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from aurora_mysql.cluster.commands.health import assess_health
+from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.util.addresses import format_endpoint
 
 _UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB")
@@ -90,6 +91,10 @@ def format_status(document: Mapping[str, Any]) -> str:
     if encryption["enabled"]:
         reason = f": {encryption['reason']}" if encryption["reason"] else ""
         lines.append(_format_field("encryption", f"{encryption['key']}  {encryption['state']}{reason}"))
+    if (pause := document.get(AUTO_PAUSE)) is not None and pause["delay_s"] is not None:
+        reasons = f", not while {'; '.join(pause['reasons'])}" if pause["reasons"] else ""
+        text = f"after {pause['delay_s']:g} s{reasons}" if pause["state"] == "active" else pause["state"]
+        lines.append(_format_field("auto-pause", text))
     lines += ["", *_format_instances(document["instances"], endpoints["instances"])]
     if "machines" in document:
         lines += ["", *format_machines(document["machines"])]

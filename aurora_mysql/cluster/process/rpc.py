@@ -12,7 +12,8 @@ import contextlib
 import hmac
 import json
 import logging
-from collections.abc import Awaitable, Callable
+import socket
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 from aurora_mysql.errors import AuroraError
@@ -38,6 +39,18 @@ class ControlServer(ConnectionServer):
         super().__init__("control", self._serve_connection)
         self._handler = handler
         self._token = token.encode()
+
+    async def start_on(self, listener: socket.socket, clients: Sequence[socket.socket]) -> int:
+        """Serve an inherited listener, and the connections that were accepted from it. Return its port."""
+        self._server = await asyncio.start_server(self._accept, sock=listener, limit=MAX_LINE_BYTES)
+        for client in clients:
+            self.spawn(self._accept(*await asyncio.open_connection(sock=client, limit=MAX_LINE_BYTES)))
+        return int(listener.getsockname()[1])
+
+    def get_descriptor(self) -> int:
+        """Return the descriptor of the listener, which must be open."""
+        assert self._server is not None
+        return self._server.sockets[0].fileno()
 
     async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async with asyncio.timeout(5):

@@ -29,6 +29,7 @@ def build_server_options(directory: DataDir, config: ClusterConfig, root: RootKe
     """Return the same options in every process, because they share the generated TLS and login keys."""
     return ServerOptions(
         data_dir=directory.root,
+        run_dir=directory.run,
         cluster_token=directory.token(),
         tls=config.tls,
         secrets_key=None if root is None else root.derive("key files", b"").hex().encode(),

@@ -17,6 +17,7 @@ from aurora_mysql.cluster.process.security_rules import follow_security_groups
 from aurora_mysql.cluster.process.server_options import build_server_options
 from aurora_mysql.cluster.process.status import try_call_process
 from aurora_mysql.cluster.router.registry import ROUTES_WAIT_S, format_retired_name
+from aurora_mysql.cluster.state.auto_pause import LEND_LISTENERS, REPORT_ACTIVITY, Activity
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import ROUTER, DataDir
 from aurora_mysql.cluster.state.identity import IDENTITY, Identity
@@ -122,6 +123,10 @@ class RouterService:
             return self._router.report()
         if op == RELOAD:
             return await self._managed.reload()
+        if op == LEND_LISTENERS:
+            self._router.listeners.lend()
+        if op in (REPORT_ACTIVITY, LEND_LISTENERS):  # the writer counts the connections that have ended
+            return Activity(connections=self._router.client_count, opened=0, reasons=[])
         if op != "retire":
             raise ControlError(f"unknown request {op!r}")
         if not self._retired.is_set():

@@ -11,8 +11,9 @@ from collections.abc import Callable
 from typing import Any
 
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.sealed_files import read_sealed, write_sealed
+from aurora_mysql.cluster.state.sealed_files import is_sealed, read_sealed, write_sealed
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.errors import ConfigError
 
 #: The request that makes a process read the files again.
 RELOAD = "reload_settings"
@@ -36,11 +37,19 @@ class ManagedSettings:
         return None if text is None else dict(json.loads(text))
 
     def write(self, name: str, settings: Settings) -> None:
+        """Replace one file. An equal one is kept, because a paused cluster resumes when a file changes."""
         if settings is None:
             (self._directory / name).unlink(missing_ok=True)
-        else:
+        elif not self._has_text(name, json.dumps(settings)):
             self._directory.mkdir(exist_ok=True)
             write_sealed(self._directory / name, json.dumps(settings), self._root)
+
+    def _has_text(self, name: str, text: str) -> bool:
+        path = self._directory / name
+        try:
+            return read_sealed(path, self._root) == text and is_sealed(path) == (self._root is not None)
+        except (ConfigError, OSError, ValueError):  # writing repairs the file, or reports the error
+            return False
 
     def watch(self, name: str, apply: Callable[[Settings], None]) -> None:
         """Call `apply` with the file's content now, and whenever :meth:`reload` finds a change."""

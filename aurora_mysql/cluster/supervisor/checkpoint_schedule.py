@@ -41,7 +41,7 @@ class CheckpointSchedule:
             interval_s = min(interval_s, _URGENT_INTERVAL_S)
         elif heartbeat.get("has_bucket") and heartbeat["visible_lsn"] == self._checkpointed_lsn:
             interval_s *= _IDLE_BUCKET_INTERVALS
-        if writer is None or now_s - self._last_s < interval_s or not (self._task is None or self._task.done()):
+        if writer is None or now_s - self._last_s < interval_s or self.is_running:
             return
         self._due_s = min(self._due_s, now_s)
         if writer.checkpoint_rank > 1 and now_s - self._due_s < _MAX_RESTART_WAIT_S and self._is_any_starting(fleet):
@@ -53,6 +53,10 @@ class CheckpointSchedule:
         remote = (item["state"] for report in reports if report is not None for item in report.instances)
         is_local = any(not member.available and not member.stopping for member in self._supervisor.members.values())
         return is_local or any(state in ("starting", "stopped") for state in remote)
+
+    @property
+    def is_running(self) -> bool:
+        return self._task is not None and not self._task.done()
 
     def cancel(self) -> None:
         if self._task is not None:

@@ -30,6 +30,7 @@ from aurora_mysql.cluster.members.failover import (
 from aurora_mysql.cluster.members.group import InstanceGroup
 from aurora_mysql.cluster.members.instance_handle import InstanceHandle
 from aurora_mysql.cluster.process.heartbeat import HeartbeatReceiver
+from aurora_mysql.cluster.process.paused_state import PausedState
 from aurora_mysql.cluster.process.rpc import ControlError, ControlServer, NoResponseError
 from aurora_mysql.cluster.process.security_rules import reload_rules, store_file_rules
 from aurora_mysql.cluster.state.config import ClusterConfig
@@ -47,6 +48,7 @@ from aurora_mysql.cluster.supervisor.orphans import reap_orphans
 from aurora_mysql.cluster.supervisor.router_monitor import RouterMonitor
 from aurora_mysql.cluster.supervisor.shutdown import STOP_TIMEOUT_S
 from aurora_mysql.encryption.root_key import RootKey
+from aurora_mysql.network.listeners import adopt_socket
 from aurora_mysql.network.node_directory import NodeDirectory
 from aurora_mysql.session.routing.routes import Routes
 
@@ -72,9 +74,16 @@ class Supervisor(InstanceGroup):
         *,
         root: RootKey | None = None,
         module: str = INSTANCE_MODULE,
+        paused: PausedState | None = None,
     ) -> None:
         super().__init__(config, directory, state, root, ForkServer(module))
         self.ready = asyncio.Event()
+        self.control: ControlServer
+        self._paused = paused
+        #: After a pause, the instances get the roles and the endpoints that they had before.
+        self.is_resuming = False
+        if paused is not None and paused.fork_server:
+            self._forks.adopt(*paused.fork_server)
         self.key_monitor: KeyMonitor | None = None
         if root is not None:
             self.key_monitor = KeyMonitor(config, directory, state, stop=self._suspend, resume=self._resume)
@@ -102,7 +111,7 @@ class Supervisor(InstanceGroup):
         lock: IO[str] = self.directory.lock_supervisor()
         token = self.directory.token()
         transport, self._heartbeat_port = await HeartbeatReceiver.listen(token, self._on_heartbeat)
-        control = ControlServer(handle_request, token)
+        control = self.control = ControlServer(handle_request, token)
         try:
             self.managed.watch(IDENTITY, self._set_identity)
             warn_about_memory(self.config, log.warning)
@@ -115,11 +124,10 @@ class Supervisor(InstanceGroup):
                 self.config.load_retention_s,
             )
             self._tasks.add(asyncio.create_task(pruning, name="prune-load"))
-            self.start_instances()
-            self._start_router()
+            self.start_processes()
             if NodeDirectory(self.directory.root).exists:
                 self.join_fleet()
-            self.directory.register_process("supervisor", await control.start())
+            self.directory.register_process("supervisor", await self._listen_for_requests())
             await self.managed.reload()  # changes before the registration were not announced to this process
             if self.config.manager:
                 self.manager.start()
@@ -165,6 +173,31 @@ class Supervisor(InstanceGroup):
             (self.directory.run / "supervisor.json").unlink(missing_ok=True)
             lock.close()
 
+    async def _listen_for_requests(self) -> int:
+        if self._paused is None:
+            return await self.control.start()
+        held = self._paused.control
+        return await self.control.start_on(adopt_socket(held.descriptor), list(map(adopt_socket, held.clients)))
+
+    def start_processes(self) -> None:
+        """Start or adopt the instances and the router."""
+        self.start_instances()
+        self.router.start().add_done_callback(partial(self._end_if_watch_failed, ROUTER))
+
+    async def stop_processes(self) -> None:
+        """Stop the instances, the router and the fork server for a pause. The caller holds the lock."""
+        self.ready.clear()
+        await self.stop_instances()
+        await self.router.stop()
+        self._forks.close()
+
+    @property
+    def is_settled(self) -> bool:
+        """True if all processes of a cluster on one machine serve, and neither a checkpoint nor an upgrade runs."""
+        if self.fleet is not None or self._checkpoints.is_running or self.should_reexec:
+            return False
+        return self.router.is_ready and self.writer() is not None and all(m.link_target for m in self.members.values())
+
     def _set_identity(self, settings: Settings) -> None:
         """Apply the cluster's names and addresses, and store the configuration for the processes that start later."""
         if (identity := Identity.from_settings(settings)) is not None:
@@ -189,9 +222,6 @@ class Supervisor(InstanceGroup):
         return [name for name in (self.members if self.fleet is None else self.fleet.regions()) if name != writer.id]
 
     # -- routing ------------------------------------------------------------------------------------------------
-
-    def _start_router(self) -> None:
-        self.router.start().add_done_callback(partial(self._end_if_watch_failed, ROUTER))
 
     def wake(self) -> None:
         super().wake()
@@ -250,12 +280,16 @@ class Supervisor(InstanceGroup):
         available = [m for m in self.members.values() if m.available and m.is_responsive]
         if not available:
             return
-        if not self._had_writer:
+        last = self.members.get(self.state.last_writer)
+        if self.is_resuming and last is not None and not last.exits:
+            if last not in available:
+                return
+            available = [last]
+        elif not self._had_writer:
             if self._first_available_s is None:
                 self._first_available_s = now_s
             if len(available) < len(self.members) and now_s - self._first_available_s < COLD_START_WAIT_S:
                 return
-        last = self.members.get(self.state.last_writer)
         if last is not None and last.is_unknown:
             return  # it may be serving as the writer, so wait until it reports its role or is killed
         chosen = choose_writer([m.candidate() for m in available])
@@ -388,6 +422,9 @@ class Supervisor(InstanceGroup):
         endpoints |= assign_endpoints(
             [*(m.id for m in live if m.is_serving), *remote_readers], writer.id if writer else None
         )
+        starting = (m for m in self.members.values() if not (m.is_serving or m.is_overdue or m.exits))
+        if self.is_resuming and writer is not None and any(starting):  # clients of the reader endpoint wait for readers
+            endpoints[writer.id] = Assignment(cluster_endpoint=True, reader_endpoint=False)
         # The writer comes last, so that the cluster endpoint's previous owner has released it.
         for member in sorted(live, key=lambda m: endpoints[m.id].cluster_endpoint):
             if member.is_stepping_down:
@@ -457,8 +494,7 @@ class Supervisor(InstanceGroup):
     async def _resume(self, root: RootKey) -> None:
         async with self._lock:
             self.root = root
-            self.start_instances()
-            self._start_router()
+            self.start_processes()
 
     def _on_key_monitor_done(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import socket
 import time
 from collections import OrderedDict
 from collections.abc import Callable
@@ -14,6 +13,7 @@ from typing import Protocol
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
+from aurora_mysql.network.listeners import Listeners
 from aurora_mysql.session.executor_api import ExecutorLike
 from aurora_mysql.session.mysql.binlog_dump import DUMP_COMMANDS
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS, Connection, ConnectionOwner, Forwarding
@@ -23,7 +23,6 @@ from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.sql.context import fd_limit
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.util.addresses import format_endpoint, listen_arguments
 from aurora_mysql.util.unix_sockets import bind_unix_socket
 
 log = logging.getLogger(__name__)
@@ -56,7 +55,7 @@ class SqlServer(ConnectionOwner):
         self.firewall = Firewall()
         self.transfer_gate = TransferGate(settings.cluster_token)
         services.status[FIREWALL_REFUSALS] = 0
-        self._listeners: dict[tuple[str, int], asyncio.Server] = {}
+        self.listeners = Listeners(settings.run_dir, BACKLOG)
         self._unix_listener: tuple[Path, asyncio.Server] | None = None
         self._half_open: OrderedDict[Connection, None] = OrderedDict()
         self._sessions: dict[int, Connection] = {}
@@ -79,27 +78,16 @@ class SqlServer(ConnectionOwner):
             OSError: the address is in use or not local.
         """
         self._get_session_limit()
-        address = listen_arguments(host, port, reuse_port=reuse_port)
-        create = protocol or (lambda: Connection(self))
-        server: asyncio.Server = await self.loop.create_server(create, backlog=BACKLOG, **address)
-        for listener in server.sockets:
-            listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)  # its connections inherit this
-        actual: int = server.sockets[0].getsockname()[1]
-        self._listeners[host, actual] = server
         self.is_draining = False
+        actual = await self.listeners.add(host, port, protocol or (lambda: Connection(self)), reuse_port=reuse_port)
         if self._timeout_timer is None:
             self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
-        log.info("listening on %s", format_endpoint(host, actual))
         return actual
 
     async def remove_listener(self, host: str, port: int) -> None:
         """Stop listening on an address, leaving its connections open. Unknown addresses are ignored."""
-        server = self._listeners.pop((host, port), None)
-        if server is not None:
-            # Not wait_closed(): it would wait for the connections too.
-            server.close()
-            await asyncio.sleep(0)
-            log.info("stopped listening on %s", format_endpoint(host, port))
+        self.listeners.remove(host, port)
+        await asyncio.sleep(0)
 
     async def add_unix_listener(self, path: Path) -> None:
         """Listen on a Unix socket too. Raises OSError if the path is unusable or in use."""
@@ -238,12 +226,12 @@ class SqlServer(ConnectionOwner):
             self.services.engine.native.take_back_all()
         await asyncio.sleep(0)  # the statements that waited for locks in the core start again
         await self.remove_unix_listener()
-        for host, port in list(self._listeners):
-            await self.remove_listener(host, port)
+        self.listeners.clear()
+        await asyncio.sleep(0)
         for connection in () if self.is_transferring else list(self._half_open):
             connection.disconnect(mysql_error(1053))
         deadline_s = self.loop.time() + timeout_s
-        while self._has_clients:
+        while self.client_count:
             for other in [other for other in self.other_sessions.values() if other.is_idle]:
                 other.disconnect(mysql_error(1053))
             for connection in list(self._sessions.values()):
@@ -251,7 +239,7 @@ class SqlServer(ConnectionOwner):
                     connection.disconnect()  # the command never ends, and the replica reconnects
                 elif not (connection.busy or (self.is_transferring and connection.is_receiving)):
                     self.try_release_session(connection)
-            if not self._has_clients or self.loop.time() >= deadline_s:
+            if not self.client_count or self.loop.time() >= deadline_s:
                 break
             await asyncio.sleep(0.02)
         self.close_sessions(error=mysql_error(1053))
@@ -261,8 +249,9 @@ class SqlServer(ConnectionOwner):
             self._timeout_timer = None
 
     @property
-    def _has_clients(self) -> bool:
-        return bool(self._sessions or self._half_open or self.other_sessions)
+    def client_count(self) -> int:
+        """The number of sessions and unfinished logins."""
+        return len(self._sessions) + len(self._half_open) + len(self.other_sessions)
 
     def try_release_session(self, connection: Connection, command: bytes | None = None) -> bool:
         """Close or transfer a session between commands. Return False if it has an open transaction. `command` has

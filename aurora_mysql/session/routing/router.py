@@ -9,6 +9,7 @@ from collections import Counter, OrderedDict
 
 from aurora_mysql.errors import ConfigError, MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
+from aurora_mysql.network.listeners import Listeners
 from aurora_mysql.session.routing.reader_choice import ReaderChoice
 from aurora_mysql.session.routing.relays import Relays
 from aurora_mysql.session.routing.routed_session import SLOW_READ_S, RoutedSession
@@ -17,7 +18,6 @@ from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
 from aurora_mysql.session.tls import HandshakeLimiter, TlsContext
 from aurora_mysql.sql.context.variables.tls_policy import TlsPolicy
-from aurora_mysql.util.addresses import format_endpoint, listen_arguments
 from aurora_mysql.util.threads import ThreadPool
 
 log = logging.getLogger(__name__)
@@ -46,7 +46,7 @@ class Router:
         self.readers = ReaderChoice(self.relays.outdate_routes)
         self._loop = asyncio.get_running_loop()
         self.certificate = ServerCertificate(options, ThreadPool(1, "certificate"))
-        self._listener: asyncio.Server | None = None
+        self.listeners = Listeners(options.run_dir, _BACKLOG)
         self._logging_in: OrderedDict[RoutedSession, None] = OrderedDict()
         self._sessions: set[RoutedSession] = set()
         self._watched: set[RoutedSession] = set()
@@ -66,19 +66,15 @@ class Router:
 
     async def listen(self, host: str, port: int) -> int:
         """Accept clients, and return the port. Raises OSError if the address is in use or not local."""
-        address = listen_arguments(host, port)
-        listener: asyncio.Server = await self._loop.create_server(
-            lambda: RoutedSession(self), backlog=_BACKLOG, **address
-        )
-        self._listener = listener
-        actual: int = listener.sockets[0].getsockname()[1]
-        log.info("listening on %s", format_endpoint(host, actual))
-        return actual
+        return await self.listeners.add(host, port, lambda: RoutedSession(self))
 
     def stop_listening(self) -> None:
-        if self._listener is not None:
-            self._listener.close()
-            self._listener = None
+        self.listeners.clear()
+
+    @property
+    def client_count(self) -> int:
+        """The number of sessions and unfinished logins."""
+        return len(self._sessions) + len(self._logging_in)
 
     async def wait_until_empty(self) -> None:
         while self._sessions or self._logging_in:

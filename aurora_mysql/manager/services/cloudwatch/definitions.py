@@ -53,6 +53,8 @@ _LATENCIES = {
     },
     "CommitLatency": ["commit_duration_seconds_{}"],
 }
+#: Only `db.serverless` instances have these metrics.
+SERVERLESS_UNITS = {"ServerlessDatabaseCapacity": "Count", "ACUUtilization": "Percent"}
 #: The units of all metrics.
 UNITS = {
     **{name: definition[0] for name, definition in (*_GAUGES.items(), *_RATES.items())},
@@ -61,6 +63,7 @@ UNITS = {
     "CPUUtilization": "Percent",
     "FreeableMemory": "Bytes",
     "VolumeWriteIOPs": "Count",
+    **SERVERLESS_UNITS,
 }
 
 
@@ -73,6 +76,14 @@ class Sample:
     role: str
     value: float
     weight: float = 1.0
+
+
+def build_capacity_samples(instance: str, role: str, max_capacity: float, *, is_paused: bool) -> list[Sample]:
+    """Return the samples of a serverless instance, which has its maximum capacity whenever it runs."""
+    values = {"ServerlessDatabaseCapacity": max_capacity, "ACUUtilization": 100.0}
+    if is_paused:
+        values = dict.fromkeys((*values, "CPUUtilization", "DatabaseConnections"), 0.0)
+    return [Sample(metric, instance, role.upper(), value) for metric, value in values.items()]
 
 
 class SampleBuilder:

@@ -6,16 +6,28 @@ import asyncio
 import logging
 import sqlite3
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
+from aurora_mysql.cluster.process.measurement import Measurement
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError
-from aurora_mysql.manager.services.cloudwatch.definitions import NAMESPACE, SAMPLE_INTERVAL_S, UNITS, SampleBuilder
+from aurora_mysql.manager.services.cloudwatch.definitions import (
+    NAMESPACE,
+    SAMPLE_INTERVAL_S,
+    UNITS,
+    Sample,
+    SampleBuilder,
+    build_capacity_samples,
+)
 from aurora_mysql.manager.services.cloudwatch.history import MetricHistory, Periods, Summary
+from aurora_mysql.manager.services.rds.classes import SERVERLESS
+from aurora_mysql.manager.services.rds.observer import Observer, index_members
+from aurora_mysql.manager.services.rds.records import list_instances
 
 log = logging.getLogger(__name__)
 
@@ -65,10 +77,22 @@ class MetricRepository:
             log.debug("cluster %s was not measured: %s", cluster.identifier, error)
             return
         samples = self._builders.setdefault(cluster.resource_id, SampleBuilder()).build(measurements)
+        samples += self._sample_capacity(cluster, measurements)
         try:
             await asyncio.to_thread(self.get_history(cluster).add, time_s, samples)
         except (sqlite3.Error, OSError) as error:
             log.warning("the metrics of cluster %s can't be stored: %s", cluster.identifier, error)
+
+    def _sample_capacity(self, cluster: ClusterRef, measurements: Mapping[str, Measurement]) -> Iterator[Sample]:
+        members = index_members(self._manager.get_component(Observer).get_last(cluster.resource_id))
+        for record in list_instances(self._manager.document, cluster.identifier):
+            name = record["attributes"]["DBInstanceIdentifier"]
+            seen = measurements.get(name) or members.get(name)
+            scaling = cluster.attributes.get("ServerlessV2ScalingConfiguration")
+            if seen is None or scaling is None or record["attributes"]["DBInstanceClass"] != SERVERLESS:
+                continue
+            if (is_paused := seen["state"] == PAUSED) or name in measurements:
+                yield from build_capacity_samples(name, seen["role"], scaling["MaxCapacity"], is_paused=is_paused)
 
     async def remove_deleted(self) -> None:
         """Delete the histories of clusters that no longer exist, also those that an earlier process left behind."""

@@ -16,7 +16,7 @@ from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 from aurora_mysql.manager.core.errors import ApiError, InvalidParameter
 from aurora_mysql.manager.services.data_api.sql_client import ResultTooLargeError, SqlClient
-from aurora_mysql.session.routing.routes import Routes
+from aurora_mysql.session.routing.routes import Routes, Target
 
 log = logging.getLogger(__name__)
 
@@ -26,7 +26,7 @@ STATEMENT_TIMEOUT_S, IDLE_TIMEOUT_S, MAX_SESSION_S = 45.0, 180.0, 86_400.0
 #: Limits for one cluster. All clusters together may use twice as much, which leaves half of the manager's running
 #: requests to the other services.
 MAX_RUNNING_STATEMENTS, MAX_SESSIONS = 32, 128
-_LOGIN_TIMEOUT_S = 10.0
+_LOGIN_TIMEOUT_S, _RESUME_TIMEOUT_S = 10.0, 45.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,8 +197,11 @@ def convert_database_error(error: MySQLError) -> ApiError:
 
 async def _connect(login: Login, *, autocommit: bool) -> SqlClient:
     try:
+        # This request resumes a paused cluster, and is answered when that has finished.
+        timeout_s = _RESUME_TIMEOUT_S if _may_be_paused(login.cluster) else _LOGIN_TIMEOUT_S
+        routes = await login.cluster.call("supervisor", "routes", timeout_s=timeout_s, pid=0, applied=None)
         async with asyncio.timeout(_LOGIN_TIMEOUT_S):
-            client = await _log_in(login)
+            client = await _log_in(login, None if routes is None else Routes.from_json(routes).writer)
             try:
                 await client.set_autocommit(autocommit)
             except BaseException:
@@ -211,10 +214,13 @@ async def _connect(login: Login, *, autocommit: bool) -> SqlClient:
         raise ApiError("DatabaseUnavailableException", "The cluster's writer is not available.") from None
 
 
-async def _log_in(login: Login) -> SqlClient:
+def _may_be_paused(cluster: ClusterRef) -> bool:
+    return bool(cluster.attributes.get("ServerlessV2ScalingConfiguration", {}).get("MinCapacity") == 0)
+
+
+async def _log_in(login: Login, writer: Target | None) -> SqlClient:
     cluster = login.cluster
-    routes = await cluster.call("supervisor", "routes", pid=0, applied=None)
-    if routes is None or (writer := Routes.from_json(routes).writer) is None:
+    if writer is None:
         raise ConnectionRefusedError("the cluster has no writer")
     header = {
         "token": cluster.directory.token(),

@@ -7,6 +7,7 @@ import re
 from contextlib import nullcontext
 from dataclasses import replace
 
+from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.cluster.state.identity import IDENTITY
 from aurora_mysql.cluster.state.managed_settings import Settings
 from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
@@ -22,6 +23,7 @@ from aurora_mysql.manager.services.rds.attributes import (
     apply_instance_parameters,
     check_password,
 )
+from aurora_mysql.manager.services.rds.auto_pause import derive_settings, note_auto_pause, report_pauses
 from aurora_mysql.manager.services.rds.classes import SERVERLESS, compute_resources
 from aurora_mysql.manager.services.rds.descriptions import apply_filters, describe_clusters
 from aurora_mysql.manager.services.rds.engines import get_family
@@ -41,7 +43,6 @@ SERVICE = Service("rds")
 _INVALID_STATE, _INVALID_COMBINATION = "InvalidDBClusterStateFault", "InvalidParameterCombination"
 _NEW_NAME, _INSTANCE_GROUP = "NewDBClusterIdentifier", "DBInstanceParameterGroupName"
 _SYSTEM_DATABASES = ("mysql", "sys", "information_schema", "performance_schema")
-_MIN_PAUSE_S = 300
 _FILTERS = {
     "db-cluster-id": "DBClusterIdentifier",
     "db-cluster-resource-id": "DbClusterResourceId",
@@ -62,16 +63,9 @@ def _derive_identity(manager: Manager, cluster: ClusterRef) -> Settings:
     return None if cluster.is_home else build_identity(manager.document, cluster).to_settings()
 
 
-def _note_auto_pause(change: hooks.Change) -> None:
-    """Report a delay that AWS would refuse. It has no effect here, and programs for earlier releases may send it."""
-    delay_s = change.params.get("ServerlessV2ScalingConfiguration", {}).get("SecondsUntilAutoPause", _MIN_PAUSE_S)
-    if not _MIN_PAUSE_S <= delay_s <= DAY_S:
-        message = f"SecondsUntilAutoPause is only recorded. AWS would refuse it: its range is {_MIN_PAUSE_S} to {DAY_S}"
-        record_event(change.document, "db-cluster", change.attributes["DBClusterIdentifier"], ["notification"], message)
-
-
-SERVICE.settings |= {"backup": _derive_backup_settings, IDENTITY: _derive_identity}
-hooks.CLUSTER_CHECKS.append(_note_auto_pause)
+SERVICE.settings |= {"backup": _derive_backup_settings, IDENTITY: _derive_identity, AUTO_PAUSE: derive_settings}
+hooks.CLUSTER_CHECKS.append(note_auto_pause)
+hooks.CLUSTER_STEPS.append(report_pauses)
 
 
 async def _respond(call: Call, document: Document, record: hooks.Record) -> Params:

@@ -7,6 +7,7 @@ import logging
 from typing import Any
 
 from aurora_mysql.cluster.process.rpc import ControlError, NoResponseError
+from aurora_mysql.cluster.state.auto_pause import PAUSED
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager
 
@@ -59,7 +60,8 @@ def find_writer(status: Status | None) -> str | None:
 
 
 def is_serving(member: dict[str, Any] | None) -> bool:
-    return member is not None and member["state"] == "available"
+    """Return whether the instance would serve a client, as a paused one does."""
+    return member is not None and member["state"] in ("available", PAUSED)
 
 
 def list_serving_readers(status: Status | None) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE
 from aurora_mysql.manager.core.clusters import ClusterRef
 from aurora_mysql.manager.core.context import Manager, Service
 from aurora_mysql.manager.services.rds import hooks
@@ -19,12 +20,17 @@ class RestartReporter:
         self._manager = manager
         #: By the cluster's resource id and the instance's name.
         self._pids: dict[str, dict[str, int]] = {}
+        self._paused_s: dict[str, float] = {}
 
     def forget(self, cluster: ClusterRef, name: str) -> None:
         """Don't report the instance's next process, because a requested restart has its own event."""
         self._pids.get(cluster.resource_id, {}).pop(name, None)
 
     async def report(self, cluster: ClusterRef, status: Status) -> None:
+        paused_s = status.get(AUTO_PAUSE, {}).get("paused_s", 0)
+        if self._paused_s.get(cluster.resource_id, 0) != paused_s:  # a pause has its own events
+            self._paused_s[cluster.resource_id] = paused_s
+            self._pids.pop(cluster.resource_id, None)
         members, earlier, pids = index_members(status), self._pids.get(cluster.resource_id, {}), {}
         for record in list_instances(self._manager.document, cluster.identifier):
             name = record["attributes"]["DBInstanceIdentifier"]

@@ -1,0 +1,32 @@
+"""The managed settings that make an idle cluster pause, and the `auto_pause` object of its status."""
+
+from __future__ import annotations
+
+from typing import Literal, TypedDict
+
+#: The name of the managed settings, which are absent unless auto-pause is on, and the key in the status. The settings
+#: have `delay_s`, and the `reasons` against a pause that only the manager knows.
+AUTO_PAUSE = "auto_pause"
+#: The state of the instances and the router in the status of a cluster that is pausing, paused or resuming.
+PAUSED = "paused"
+#: Requests to an instance or the router. Both are answered with an `Activity`.
+REPORT_ACTIVITY, LEND_LISTENERS = "report_activity", "lend_listeners"
+
+
+class Activity(TypedDict):
+    """What keeps one process from pausing. `opened` counts the connections that it has ever admitted."""
+
+    connections: int
+    opened: int
+    reasons: list[str]
+
+
+class PauseStatus(TypedDict):
+    """Times are Unix seconds, or 0 for never. `is_overdue` means that only `reasons` other than clients remain."""
+
+    state: Literal["active", "pausing", "paused", "resuming"]
+    delay_s: float | None
+    reasons: list[str]
+    is_overdue: bool
+    paused_s: float
+    resumed_s: float

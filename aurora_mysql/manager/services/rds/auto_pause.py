@@ -1,0 +1,87 @@
+"""Turn auto-pause on for a serverless cluster, and record its pauses as events. The supervisor does the pausing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from aurora_mysql.cluster.state.auto_pause import AUTO_PAUSE, PauseStatus
+from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.manager.core.clusters import CLUSTERS, ClusterRef
+from aurora_mysql.manager.core.context import Manager
+from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.manager.services.rds.classes import SERVERLESS
+from aurora_mysql.manager.services.rds.events import record_event
+from aurora_mysql.manager.services.rds.observer import Observer
+from aurora_mysql.manager.services.rds.records import list_instances
+from aurora_mysql.manager.services.rds.time_windows import DAY_S
+
+_SCALING, _DELAY = "ServerlessV2ScalingConfiguration", "SecondsUntilAutoPause"
+_DEFAULT_DELAY_S = 300
+_CATEGORIES = ("notification", "serverless")
+#: Keys of a cluster's record. Earlier releases stored MinCapacity=0 without the first, and never paused.
+_IS_ON, _REPORTED = "is_auto_pause_on", "auto_pause_reported"
+_CHANGING = "a change is being applied"
+
+
+def note_auto_pause(change: hooks.Change) -> None:
+    """Follow a request's MinCapacity. A delay that AWS would refuse is only reported, as in earlier releases."""
+    given = change.params.get(_SCALING, {})
+    if "MinCapacity" in given:
+        change.record[_IS_ON] = given["MinCapacity"] == 0
+        if change.record[_IS_ON]:
+            change.attributes[_SCALING] = {_DELAY: _DEFAULT_DELAY_S, **change.attributes[_SCALING]}
+    if not _DEFAULT_DELAY_S <= given.get(_DELAY, _DEFAULT_DELAY_S) <= DAY_S:
+        message = f"AWS would refuse this {_DELAY}: its range is {_DEFAULT_DELAY_S} to {DAY_S}"
+        record_event(change.document, "db-cluster", change.attributes["DBClusterIdentifier"], ["notification"], message)
+
+
+def build_settings(record: hooks.Record, instances: Sequence[hooks.Record]) -> Settings:
+    """Return a cluster's managed settings. A paused cluster resumes when they change, as it must for any change."""
+    scaling = record["attributes"].get(_SCALING, {})
+    if not record.get(_IS_ON) or scaling.get("MinCapacity") != 0:
+        return None
+    delay_s = max(scaling.get(_DELAY, _DEFAULT_DELAY_S), 1)
+    return {"delay_s": delay_s, "reasons": list(_list_reasons(record, instances))}
+
+
+def derive_settings(manager: Manager, cluster: ClusterRef) -> Settings:
+    document = manager.document
+    return build_settings(document[CLUSTERS][cluster.identifier], list_instances(document, cluster.identifier))
+
+
+def _list_reasons(record: hooks.Record, instances: Sequence[hooks.Record]) -> Iterator[str]:
+    if record["is_home"]:
+        yield "the manager runs in this cluster"
+    if "machines" in record:
+        yield "the cluster spans machines"
+    if any(one["attributes"]["DBInstanceClass"] != SERVERLESS for one in instances):
+        yield f"not all instances are {SERVERLESS}"
+    # A cluster that is to be stopped or deleted need not resume first.
+    states = {one["attributes"]["DBInstanceStatus"] for one in instances} - {"available"}
+    if record["attributes"]["Status"] == "available" and (record["operations"] or states):
+        yield _CHANGING
+
+
+def list_events(pause: PauseStatus, reported: hooks.Record) -> tuple[list[str], hooks.Record]:
+    """Return the messages for what has happened since `reported`, and its next value."""
+    times = {"DB cluster paused": pause["paused_s"], "DB cluster resumed": pause["resumed_s"]}
+    last_s, known = reported.get("time_s", 0), reported.get("reasons", [])
+    messages = sorted((message for message, time_s in times.items() if time_s > last_s), key=times.__getitem__)
+    known = [] if messages else known
+    reasons = pause["reasons"]
+    if pause["is_overdue"] and _CHANGING not in reasons and not set(reasons) <= set(known):
+        messages.append(f"The DB cluster can't pause: {'; '.join(reasons)}")
+        known = reasons
+    return messages, {"time_s": max(last_s, *times.values()), "reasons": known}
+
+
+async def report_pauses(manager: Manager, cluster: ClusterRef) -> None:
+    pause = (manager.get_component(Observer).get_last(cluster.resource_id) or {}).get(AUTO_PAUSE)
+    if pause is None:
+        return
+    messages, reported = list_events(pause, manager.document[CLUSTERS][cluster.identifier].get(_REPORTED, {}))
+    if messages:
+        async with manager.store.change() as document:
+            document[CLUSTERS][cluster.identifier][_REPORTED] = reported
+            for message in messages:
+                record_event(document, "db-cluster", cluster.identifier, _CATEGORIES, message)
