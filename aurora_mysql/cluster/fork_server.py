@@ -187,7 +187,9 @@ def serve(connection: socket.socket, module: str) -> None:
     """Fork an instance for each request, until the supervisor is gone."""
     # The project has no imports inside functions, so this loads every module of it that an instance can need. An
     # instance therefore never loads a file that a later upgrade has replaced.
+    gc.disable()  # collections during the imports would take a fifth of the time for which a resume waits
     run = importlib.import_module(module).main
+    gc.enable()
     gc.collect()
     gc.freeze()  # objects that the collector never touches stay shared after fork()
 
