@@ -10,7 +10,6 @@ import dataclasses
 import hashlib
 import json
 import os
-import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -41,7 +40,7 @@ class PausedState:
     """The field names are part of the format.
 
     Attributes:
-        command: the supervisor's command line.
+        command: the command line with which the manager has started the supervisor.
         module: the module that its fork server loads.
         rules: the security groups' rules by source.
         status: the status document of the paused cluster.
@@ -80,7 +79,7 @@ class PausedState:
 
     def resume(self) -> NoReturn:
         """Replace this process with the supervisor. Raises OSError."""
-        self._execute([sys.executable, *self.command[1:]])
+        self._execute(self.command)
 
     def _execute(self, command: Sequence[str]) -> NoReturn:
         with open(os.memfd_create("paused-state", 0), "w+b") as file:
