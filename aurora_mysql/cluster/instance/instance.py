@@ -15,7 +15,7 @@ from typing import Any
 
 from setproctitle import getproctitle, setproctitle
 
-from aurora_mysql.cluster.instance import malloc_tuning
+from aurora_mysql.cluster.instance import activity, malloc_tuning
 from aurora_mysql.cluster.instance.backtrack import BacktrackRunner
 from aurora_mysql.cluster.instance.client_access import ClientAccess
 from aurora_mysql.cluster.instance.cluster_view import InstanceView
@@ -370,6 +370,8 @@ class Instance(InstanceContext):
             return self.report()
         if op == "measure":
             return self._metrics.measure()
+        if op in activity.REQUESTS:
+            return await activity.report(self, self._role.term, op)
         if op == RELOAD:
             await self.managed.reload()
             await self._access.follow_settings()
