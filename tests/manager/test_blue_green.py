@@ -134,17 +134,18 @@ def test_a_difference_an_open_write_and_an_unlogged_change_are_reported(site):
 
 
 def test_a_manager_that_is_killed_while_blue_is_read_only_completes_the_switchover(site):
-    identifier, _ = site.deploy("third")
+    identifier, green = site.deploy("third")
     with Application(lambda: site.names.connect(site.endpoint, site.port), 1_000_000) as application:
         application.wait_for_commits()
-    # The request to make blue read-only waits for this lock, and takes effect when the manager is gone.
-    with site.connect("shop") as session, session.cursor() as cursor:
-        cursor.execute("LOCK TABLES shop.ticket WRITE")
+    # With this lock, green can't store that its replication has stopped, so the switchover waits at that step.
+    with site.connect(green) as session, session.cursor() as cursor, site.connect("shop") as blue:
+        position = site.query("shop", "SHOW MASTER STATUS")[0][-1]
+        cursor.execute("SELECT WAIT_FOR_EXECUTED_GTID_SET(%s)", [position])
+        cursor.execute("FLUSH TABLES WITH READ LOCK")
         site.client("rds").switchover_blue_green_deployment(BlueGreenDeploymentIdentifier=identifier)
-        waiting = "SELECT 1 FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING'"
-        wait_for(lambda: cursor.execute(waiting), 60, "the request for the global read lock", every_s=0.02)
+        is_read_only = "SELECT 1 FROM DUAL WHERE @@super_read_only"
+        wait_for(lambda: blue.cursor().execute(is_read_only), 60, "blue to be read-only", every_s=0.02)
         site.kill()
-        cursor.execute("UNLOCK TABLES")
     site.start()
     wait_for_status(site.describe, identifier, "SWITCHOVER_COMPLETED")
     site.wait_until_available("shop")

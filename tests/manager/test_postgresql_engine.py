@@ -1,10 +1,13 @@
 """Clusters of the engine aurora-postgresql serve PostgreSQL's protocol at every address that the API reports."""
 
+from functools import partial
+
 import psycopg
 import pymysql
 import pytest
 from botocore.exceptions import ClientError
 
+from tests.support.blue_green import wait_for_status
 from tests.support.cluster import wait_for
 from tests.support.manager import MASTER_PASSWORD, MASTER_USER
 from tests.support.skips import require_postgresql
@@ -66,3 +69,33 @@ def test_lifecycle(manager):
         rds.delete_db_cluster(DBClusterIdentifier=name, SkipFinalSnapshot=True, DeleteDBInstances=True)
     listed = {"Filters": [{"Name": "engine", "Values": [ENGINE]}]}
     wait_for(lambda: not rds.describe_db_clusters(**listed)["DBClusters"], 60, "the clusters to be deleted")
+
+
+def test_a_switchover_continues_sequences_and_is_refused_after_a_new_definition(manager):
+    require_postgresql()
+    rds = manager.client("rds")
+    blue = manager.create_cluster("pgblue", Engine=ENGINE, DatabaseName="shop")
+    run = partial(query, blue["Endpoint"], blue["Port"])
+    run("CREATE SEQUENCE numbers; CREATE TABLE item (id serial PRIMARY KEY, n bigint DEFAULT nextval('numbers'))")
+
+    def deploy(name):
+        created = rds.create_blue_green_deployment(BlueGreenDeploymentName=name, Source=blue["DBClusterArn"])
+        identifier = created["BlueGreenDeployment"]["BlueGreenDeploymentIdentifier"]
+        wait_for_status(rds.describe_blue_green_deployments, identifier, "AVAILABLE")
+        return identifier
+
+    first = deploy("pg-rows")
+    run("INSERT INTO item SELECT FROM generate_series(1, 100)")
+    rds.switchover_blue_green_deployment(BlueGreenDeploymentIdentifier=first)
+    wait_for_status(rds.describe_blue_green_deployments, first, "SWITCHOVER_COMPLETED")
+    manager.wait_until_available("pgblue")
+    rds.delete_db_cluster(DBClusterIdentifier="pgblue-old1", SkipFinalSnapshot=True, DeleteDBInstances=True)
+    run("INSERT INTO item DEFAULT VALUES")
+    assert run("SELECT count(DISTINCT id), count(DISTINCT n) FROM item") == [(101, 101)]
+
+    second = deploy("pg-view")
+    run("CREATE VIEW cheap AS SELECT * FROM item")
+    with pytest.raises(ClientError, match=r"PostgreSQL clients have changed \(the last was view .*cheap"):
+        rds.switchover_blue_green_deployment(BlueGreenDeploymentIdentifier=second)
+    rds.delete_blue_green_deployment(BlueGreenDeploymentIdentifier=second, DeleteTarget=True)
+    rds.delete_db_cluster(DBClusterIdentifier="pgblue", SkipFinalSnapshot=True, DeleteDBInstances=True)

@@ -91,10 +91,12 @@ SMOKE = (
     "tests/cluster/test_verify.py",
     # The AWS APIs and the console
     "tests/manager/test_auto_scaling.py::test_a_policy_adds_and_removes_a_reader_without_errors_for_clients",
+    "tests/manager/test_blue_green.py::test_a_switchover_under_writes_loses_no_commit",
     "tests/manager/test_cloudwatch.py",
     "tests/manager/test_console.py",
     "tests/manager/test_data_api.py",
     "tests/manager/test_dns.py::test_every_endpoint_has_a_name_that_certificates_and_tokens_cover",
+    "tests/manager/test_exports.py::test_pyarrow_and_duckdb_read_the_values_of_every_type",
     "tests/manager/test_network.py",
     "tests/manager/test_notifications.py",
     "tests/manager/test_parameter_groups.py",

@@ -76,6 +76,7 @@ EXAMPLES = {
         "export-parquet /mnt/warehouse/monday",
         "export-parquet s3://warehouse/shop/monday --snapshot nightly --only shop.item",
     ),
+    "compare": ("compare mysql://admin@127.0.7.1:3306",),
     "migrate": (
         "migrate check mysql://migration@db.example.com",
         "migrate start mysql://migration@db.example.com/shop --ssl-mode required",

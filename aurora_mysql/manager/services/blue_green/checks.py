@@ -27,6 +27,9 @@ _FIND_SCHEMA_CHANGES = """
     SELECT id FROM information_schema.processlist WHERE command IN ('Query', 'Execute')
         AND REGEXP_LIKE(info, '^[[:space:]]*(ALTER|CREATE|DROP|RENAME|TRUNCATE|OPTIMIZE)', 'i') LIMIT 1
 """
+_FIND_TABLE_LOCKS = """
+    SELECT owner_thread_id FROM performance_schema.metadata_locks WHERE lock_type = 'SHARED_NO_READ_WRITE' LIMIT 1
+"""
 
 
 async def fetch_position(cluster: ClusterRef, *, with_counters: bool = False) -> LogPosition:
@@ -78,6 +81,8 @@ async def find_activity(blue: ClusterRef, green: ClusterRef) -> str:
             return f"{side} has {'a long' if age_s else 'an open'} write transaction, in session {rows[0][0]}"
         if rows := await run_sql(cluster, _FIND_SCHEMA_CHANGES):
             return f"{side} is changing its schema, in session {rows[0][0]}"
+    if rows := await run_sql(blue, _FIND_TABLE_LOCKS):
+        return f"Blue has a table that is locked for writing, in session {rows[0][0]}"
     return await find_prepared(blue)
 
 

@@ -26,6 +26,7 @@ from aurora_mysql.manager.services.blue_green.statements import run_sql
 from aurora_mysql.manager.services.ec2.groups import list_attached_ids
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import name_default_group
+from aurora_mysql.manager.services.rds.auto_pause import IS_AUTO_PAUSE_ON
 from aurora_mysql.manager.services.rds.engines import get_mysql_port
 from aurora_mysql.manager.services.rds.instances import MAX_NAME_CHARS, add_instance
 from aurora_mysql.manager.services.rds.names import add_suffix, format_arn
@@ -130,7 +131,7 @@ def _choose_group(wanted: str | None, current: str, blue: Params) -> str:
 
 def _copy_settings(document: Document, model: hooks.Record, record: hooks.Record, own: tuple[str, ...]) -> None:
     record["attributes"] |= copy.deepcopy({key: value for key, value in model["attributes"].items() if key not in own})
-    record |= copy.deepcopy({key: model[key] for key in ("windows_set_s",) if key in model})
+    record |= copy.deepcopy({key: model[key] for key in ("windows_set_s", IS_AUTO_PAUSE_ON) if key in model})
     add_tags(document, records.get_arn(record), list_tags(document, records.get_arn(model)))
 
 

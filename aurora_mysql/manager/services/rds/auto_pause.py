@@ -19,7 +19,7 @@ _SCALING, _DELAY = "ServerlessV2ScalingConfiguration", "SecondsUntilAutoPause"
 _DEFAULT_DELAY_S = 300
 _CATEGORIES = ("notification", "serverless")
 #: Keys of a cluster's record. Earlier releases stored MinCapacity=0 without the first, and never paused.
-_IS_ON, _REPORTED = "is_auto_pause_on", "auto_pause_reported"
+IS_AUTO_PAUSE_ON, _REPORTED = "is_auto_pause_on", "auto_pause_reported"
 _CHANGING = "a change is being applied"
 
 
@@ -27,8 +27,8 @@ def note_auto_pause(change: hooks.Change) -> None:
     """Follow a request's MinCapacity. A delay that AWS would refuse is only reported, as in earlier releases."""
     given = change.params.get(_SCALING, {})
     if "MinCapacity" in given:
-        change.record[_IS_ON] = given["MinCapacity"] == 0
-        if change.record[_IS_ON]:
+        change.record[IS_AUTO_PAUSE_ON] = given["MinCapacity"] == 0
+        if change.record[IS_AUTO_PAUSE_ON]:
             change.attributes[_SCALING] = {_DELAY: _DEFAULT_DELAY_S, **change.attributes[_SCALING]}
     if not _DEFAULT_DELAY_S <= given.get(_DELAY, _DEFAULT_DELAY_S) <= DAY_S:
         message = f"AWS would refuse this {_DELAY}: its range is {_DEFAULT_DELAY_S} to {DAY_S}"
@@ -38,7 +38,7 @@ def note_auto_pause(change: hooks.Change) -> None:
 def build_settings(record: hooks.Record, instances: Sequence[hooks.Record]) -> Settings:
     """Return a cluster's managed settings. A paused cluster resumes when they change, as it must for any change."""
     scaling = record["attributes"].get(_SCALING, {})
-    if not record.get(_IS_ON) or scaling.get("MinCapacity") != 0:
+    if not record.get(IS_AUTO_PAUSE_ON) or scaling.get("MinCapacity") != 0:
         return None
     delay_s = max(scaling.get(_DELAY, _DEFAULT_DELAY_S), 1)
     return {"delay_s": delay_s, "reasons": list(_list_reasons(record, instances))}
