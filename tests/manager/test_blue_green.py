@@ -121,6 +121,9 @@ def test_a_difference_an_open_write_and_an_unlogged_change_are_reported(site):
         assert console.run("shop", "switch-over", deployment=identifier, confirmed="1")[0] == 200
         wait_for(lambda: "Green has an open write" in str(site.describe()), 60, "the reason", every_s=0.2)
         with site.connect("shop") as other, other.cursor() as unlogged:
+            unlogged.execute("LOCK TABLES shop.ticket WRITE")
+            session.rollback()
+            wait_for(lambda: "locked for writing" in str(site.describe()), 60, "the next reason", every_s=0.2)
             unlogged.execute("SET sql_log_bin = 0")
             unlogged.execute("INSERT INTO shop.ticket VALUES ()")
         failed = wait_for_status(site.describe, identifier, "SWITCHOVER_FAILED", "INVALID_CONFIGURATION")

@@ -17,6 +17,7 @@ from aurora_mysql.manager.services.blue_green import checks, records, statements
 from aurora_mysql.manager.services.blue_green.monitor import watch_deployments
 from aurora_mysql.manager.services.blue_green.provisioning import add_green, derive_forced_variables, generate_suffix
 from aurora_mysql.manager.services.blue_green.records import ARN_KIND, Deployment, Member, Status
+from aurora_mysql.manager.services.ec2.groups import EXTRA_RULES
 from aurora_mysql.manager.services.rds import hooks
 from aurora_mysql.manager.services.rds.attributes import check_values
 from aurora_mysql.manager.services.rds.clusters import mark_for_deletion
@@ -250,7 +251,7 @@ def _check_modification(change: hooks.Change) -> None:
 
 
 hooks.CLUSTER_CHECKS.append(_check_modification)
-hooks.INBOUND_RULES.append(records.list_follower_rules)
+EXTRA_RULES.append(records.list_follower_rules)
 hooks.DELETE_CHECKS.append(lambda change: _refuse_member(change.document, change.record, "be deleted"))
 hooks.RESOURCE_KINDS[ARN_KIND] = hooks.ResourceKind(
     lambda document, name: name in records.get_deployments(document), _NOT_FOUND

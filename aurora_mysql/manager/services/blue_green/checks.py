@@ -28,7 +28,8 @@ _FIND_SCHEMA_CHANGES = """
         AND REGEXP_LIKE(info, '^[[:space:]]*(ALTER|CREATE|DROP|RENAME|TRUNCATE|OPTIMIZE)', 'i') LIMIT 1
 """
 _FIND_TABLE_LOCKS = """
-    SELECT owner_thread_id FROM performance_schema.metadata_locks WHERE lock_type = 'SHARED_NO_READ_WRITE' LIMIT 1
+    SELECT owner_thread_id FROM performance_schema.metadata_locks
+    WHERE object_type = 'TABLE' AND lock_type = 'EXCLUSIVE' LIMIT 1
 """
 
 

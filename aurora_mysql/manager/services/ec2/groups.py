@@ -24,7 +24,7 @@ from aurora_mysql.manager.services.ec2.resources import (
 )
 from aurora_mysql.manager.services.ec2.rules import ALL, join_permissions, list_inbound_rules, parse_rule
 from aurora_mysql.manager.services.ec2.vpc import get_vpc_id, require_vpc
-from aurora_mysql.manager.services.rds import hooks
+from aurora_mysql.network.firewall import Rule
 
 SERVICE = Service("ec2")
 
@@ -32,6 +32,8 @@ MAX_GROUPS, MAX_TEXT_CHARS = 500, 255
 _DEFAULT_NAME = "default"
 #: By id, each group's `GroupId`, `GroupName`, `Description` and `rules`, and its `VpcId` if the request named one.
 _TABLE = "ec2.security_groups"
+#: Other services add functions here, which return the rules that a cluster needs in addition to those of its groups.
+EXTRA_RULES: list[Callable[[Document, ClusterRef], list[Rule]]] = []
 
 
 def list_groups(document: Document) -> dict[str, Params]:
@@ -94,7 +96,7 @@ def _derive_rules(manager: Manager, cluster: ClusterRef) -> Settings:
         return None
     groups = (group for group_id, group in list_groups(manager.document).items() if group_id in attached)
     rules = {rule for group in groups for rule in list_inbound_rules(group["rules"])}
-    rules.update(rule for find in hooks.INBOUND_RULES for rule in find(manager.document, cluster))
+    rules.update(rule for find in EXTRA_RULES for rule in find(manager.document, cluster))
     return {"rules": sorted(rules)}
 
 

@@ -26,7 +26,6 @@ from aurora_mysql.manager.core.clusters import CLUSTERS, INSTANCES, ClusterRef
 from aurora_mysql.manager.core.context import Call, Manager, Params
 from aurora_mysql.manager.core.store import Document
 from aurora_mysql.manager.services.rds.names import format_arn, resolve_name
-from aurora_mysql.network.firewall import Rule
 
 #: An entry of the table CLUSTERS or INSTANCES. Features may add keys of their own beside `attributes`.
 Record = dict[str, Any]
@@ -90,8 +89,6 @@ CLUSTER_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
 INSTANCE_RENAMES: list[Callable[[Manager, Document, Record, str], None]] = []
 #: Each returns whether unfinished work reads the volume of the named cluster, which may have stopped.
 VOLUME_READERS: list[Callable[[Document, str], bool]] = []
-#: Each returns the rules that a cluster with security groups needs in addition to theirs.
-INBOUND_RULES: list[Callable[[Document, ClusterRef], list[Rule]]] = []
 
 #: Awaited in each pass of a cluster's reconciler once the directory exists, with or without processes. A pass follows
 #: every change of the state, so a step must return at once if it has nothing to do.
