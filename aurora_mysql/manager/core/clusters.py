@@ -45,6 +45,8 @@ class ClusterRef:
     async def fetch_status(self, timeout_s: float = 10.0) -> dict[str, Any]:
         """Return the supervisor's status, with the instances' names in place of their ids. Raises ControlError."""
         status = dict(await self.call("supervisor", "status", timeout_s=timeout_s))
+        if not self.process_ids:
+            return status
         status["instances"] = [one | {"id": self.get_instance_name(one["id"])} for one in status["instances"]]
         for kind in ("instances", "metrics"):
             by_id = status["endpoints"].get(kind, {})
