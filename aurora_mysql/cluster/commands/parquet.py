@@ -44,7 +44,7 @@ class ParquetCommand:
         target = _choose_target(options, config)
         source, root = self._open_cluster(options) if options.name is None else self._open_snapshot(options, config)
         work_dir = (options.temp_dir or Path(tempfile.gettempdir())).absolute() / f"aurora-export-{export_id}"
-        print("restoring a temporary copy", file=sys.stderr, flush=True)
+        print("checking the destination, and then restoring a temporary copy", file=sys.stderr, flush=True)
         job = Job(source, target, str(work_dir), export_id, only=tuple(options.only))
         try:
             report = asyncio.run(_run_with_progress(job, root))

@@ -157,6 +157,8 @@ def test_bad_requests_get_the_errors_of_aws(api):
     unknown = {"BlueGreenDeploymentIdentifier": "bgd-none"}
     assert api.try_call("rds:DescribeBlueGreenDeployments", **unknown) == "BlueGreenDeploymentNotFoundFault"
     for name in ("shop", green):
+        second = {"BlueGreenDeploymentName": "c", "Source": arn("rds", f"cluster:{name}")}
+        assert api.try_call("rds:CreateBlueGreenDeployment", **second) == INVALID_CLUSTER
         for action, parameters in (
             ("Modify", {"NewDBClusterIdentifier": "other"}),
             ("Modify", {"Port": 4406}),

@@ -118,19 +118,24 @@ async def describe_deployments(call: Call) -> Params:
 async def create_deployment(call: Call) -> Params:
     manager, name = call.manager, check_identifier(call.params[_NAME], _NAME, _MAX_NAME_CHARS)
     check_values(call.params)
+    _check_room(manager.document, name)
     resource_id = _find_source(call, manager.document)["attributes"]["DbClusterResourceId"]
     await _check_processes(find_by_resource_id(manager, resource_id))
     async with manager.store.change() as document:
+        _check_room(document, name)
         deployments, blue = records.get_deployments(document), _find_source(call, document)
-        if any(deployment["name"].lower() == name for deployment in deployments.values()):
-            raise ApiError("BlueGreenDeploymentAlreadyExistsFault", f"BlueGreenDeployment {name} already exists.")
-        if len(deployments) >= MAX_DEPLOYMENTS:
-            raise ApiError("LimitExceeded", f"A manager has at most {MAX_DEPLOYMENTS} blue/green deployments.")
-        _refuse_member(document, blue, "have another one")
         identifier = f"bgd-{generate_suffix(16)}"
         deployment = deployments[identifier] = add_green(call, document, blue)
         add_initial_tags(call, document, format_arn(manager, ARN_KIND, identifier), call.params)
     return {"BlueGreenDeployment": _describe(manager, document, identifier, deployment)}
+
+
+def _check_room(document: Document, name: str) -> None:
+    deployments = records.get_deployments(document)
+    if any(deployment["name"].lower() == name for deployment in deployments.values()):
+        raise ApiError("BlueGreenDeploymentAlreadyExistsFault", f"BlueGreenDeployment {name} already exists.")
+    if len(deployments) >= MAX_DEPLOYMENTS:
+        raise ApiError("LimitExceeded", f"A manager has at most {MAX_DEPLOYMENTS} blue/green deployments.")
 
 
 def _find_source(call: Call, document: Document) -> hooks.Record:
@@ -144,6 +149,7 @@ def _find_source(call: Call, document: Document) -> hooks.Record:
         raise ApiError(_UNSUPPORTED_SOURCE, f"The name and the addresses of {name} are in its configuration file.")
     if record["attributes"].get("MasterUserSecret"):
         raise ApiError(_UNSUPPORTED_SOURCE, f"Secrets Manager manages the master password of {name}. Turn that off.")
+    _refuse_member(document, record, "have another one")
     require_status(record, "available")
     require_volume(record)
     if {one["attributes"]["DBInstanceStatus"] for one in list_instances(document, name)} != {"available"}:
