@@ -136,7 +136,7 @@ def _match_columns(table_map: TableMap, table: Table) -> list[Column]:
     """Return our column for each of the source's. An integer has the source's width, in which it is logged."""
     by_name = {column.name.lower(): column for column in table.user_columns}
     names = [table_map.column_names[number].lower() for number in sorted(table_map.column_names)]
-    if names and by_name.keys() >= set(names):
+    if names and len(by_name.keys() & set(names)) == len(names):
         columns = [_narrow(by_name.pop(name), table_map, number) for number, name in enumerate(names)]
         if added := next((column for column in by_name.values() if column.auto_increment), None):
             raise BinlogError(f"The AUTO_INCREMENT column '{added.name}' of table {_quote(table)} is not on the source")

@@ -99,3 +99,4 @@ def test_a_switchover_continues_sequences_and_is_refused_after_a_new_definition(
         rds.switchover_blue_green_deployment(BlueGreenDeploymentIdentifier=second)
     rds.delete_blue_green_deployment(BlueGreenDeploymentIdentifier=second, DeleteTarget=True)
     rds.delete_db_cluster(DBClusterIdentifier="pgblue", SkipFinalSnapshot=True, DeleteDBInstances=True)
+    wait_for(lambda: "pgblue" not in str(rds.describe_db_clusters()), 90, "the clusters to be deleted", every_s=0.3)

@@ -138,8 +138,9 @@ SCENARIOS = {
         A SELECT pg_try_advisory_lock(1), pg_try_advisory_lock(2)
         B COMMIT
         A SELECT pg_try_advisory_xact_lock(1), pg_advisory_unlock_all()
-        C SET statement_timeout = 50
-        C SELECT pg_advisory_lock(1, 2)
+        C BEGIN
+        C SET LOCAL statement_timeout = 50; SELECT pg_advisory_lock(1, 2)
+        C ROLLBACK
         C SELECT pg_try_advisory_lock(2)""",
     "table locks": """
         A BEGIN; LOCK t IN SHARE MODE

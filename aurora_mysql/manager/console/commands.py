@@ -143,7 +143,7 @@ async def _create_deployment(cluster: ClusterAccess, form: Form) -> Done:
 
 
 async def _switch_over(cluster: ClusterAccess, form: Form) -> Done | Question:
-    deployment = await _find_deployment(cluster, form)
+    deployment = await _find_deployment(cluster, form, "rds:SwitchoverBlueGreenDeployment")
     blue, green = (deployment[side].rpartition(":")[2] for side in ("Source", "Target"))
     if not form.get("confirmed"):
         text = f"{green} takes the names and endpoints of {blue}, which becomes read-only. All connections are closed."
@@ -153,7 +153,7 @@ async def _switch_over(cluster: ClusterAccess, form: Form) -> Done | Question:
 
 
 async def _delete_deployment(cluster: ClusterAccess, form: Form) -> Done | Question:
-    deployment = await _find_deployment(cluster, form)
+    deployment = await _find_deployment(cluster, form, "rds:DeleteBlueGreenDeployment")
     name, deletes_green = deployment["BlueGreenDeploymentName"], deployment["Status"] != "SWITCHOVER_COMPLETED"
     blue, green = (deployment[side].rpartition(":")[2] for side in ("Source", "Target"))
     if not form.get("confirmed"):
@@ -165,7 +165,10 @@ async def _delete_deployment(cluster: ClusterAccess, form: Form) -> Done | Quest
     return Done(f"Deleted the deployment {name}.", new_cluster=blue if deletes_green and cluster.name == green else "")
 
 
-async def _find_deployment(cluster: ClusterAccess, form: Form) -> Params:
+async def _find_deployment(cluster: ClusterAccess, form: Form, action: str) -> Params:
+    """Return the form's deployment, if the user may perform `action` on it."""
+    user = cluster.user
+    user.require(action, user.manager.format_arn("rds", f"deployment:{form.get('deployment', '*').lower()}"))
     if not form.get("deployment"):
         raise InvalidParameter("Choose a deployment.")
     named = {"BlueGreenDeploymentIdentifier": form["deployment"]}
