@@ -95,7 +95,10 @@ def test_a_switchover_continues_sequences_and_is_refused_after_a_new_definition(
 
     second = deploy("pg-view")
     run("CREATE VIEW cheap AS SELECT * FROM item")
-    with pytest.raises(ClientError, match=r"PostgreSQL clients have changed \(the last was view .*cheap"):
+    with pymysql.connect(host=blue["Endpoint"], user=MASTER_USER, password=MASTER_PASSWORD) as mysql:
+        mysql.cursor().execute("CREATE USER ann IDENTIFIED BY 'a-new-password'")
+    reasons = r"PostgreSQL clients have changed \(the last was view .*cheap.*the last was account ann"
+    with pytest.raises(ClientError, match=reasons):
         rds.switchover_blue_green_deployment(BlueGreenDeploymentIdentifier=second)
     rds.delete_blue_green_deployment(BlueGreenDeploymentIdentifier=second, DeleteTarget=True)
     rds.delete_db_cluster(DBClusterIdentifier="pgblue", SkipFinalSnapshot=True, DeleteDBInstances=True)

@@ -1,4 +1,4 @@
-"""What a supervisor passes to the small program that replaces it during a pause, and gets back from it.
+"""Define the state that a supervisor exchanges with the small program that replaces it during a pause.
 
 Both programs run in one process, so the descriptors stay open. Either may be of a later release than the other.
 This module must import little, because a paused cluster consists of little more.

@@ -14,7 +14,7 @@ REPORT_ACTIVITY, LEND_LISTENERS = "report_activity", "lend_listeners"
 
 
 class Activity(TypedDict):
-    """What keeps one process from pausing. `opened` counts the connections that it has ever admitted."""
+    """This reports why one process can't pause. `opened` counts the connections since its start."""
 
     connections: int
     opened: int
