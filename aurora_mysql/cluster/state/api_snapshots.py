@@ -1,8 +1,4 @@
-"""The snapshots that the API has taken of a cluster, as the cluster's own commands see them.
-
-The managed settings have, by identifier, the `stored_name` of a snapshot in the cluster's chunk store, and the `path`
-of its copy in the manager's directory. Either may be missing.
-"""
+"""The snapshots that the API has taken of a cluster, as the cluster's own commands see them."""
 
 from __future__ import annotations
 
@@ -10,12 +6,22 @@ import re
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TypedDict
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings, SettingsName
 
-SETTINGS_NAME = "snapshots"
+
+class SnapshotPlaces(TypedDict, total=False):
+    """A snapshot has a `stored_name` in the cluster's chunk store, a `path` in the manager's directory, or both."""
+
+    stored_name: str
+    path: str
+
+
+#: The snapshots by identifier.
+SETTINGS_NAME = SettingsName[dict[str, SnapshotPlaces]]("snapshots")
 _MAX_STEM_CHARS = 50
 
 

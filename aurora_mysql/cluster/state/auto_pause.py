@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
-from typing import Literal, TypedDict
+from typing import Final, Literal, TypedDict
 
-#: The name of the managed settings, which are absent unless auto-pause is on, and the key in the status. The settings
-#: have `delay_s`, and the `reasons` against a pause that only the manager knows.
-AUTO_PAUSE = "auto_pause"
+from aurora_mysql.cluster.state.managed_settings import SettingsName
+
+
+class PauseSettings(TypedDict):
+    """An idle cluster pauses after `delay_s`, unless there are `reasons` against it, which only the manager knows."""
+
+    delay_s: float
+    reasons: list[str]
+
+
+#: These managed settings are absent unless auto-pause is on.
+PAUSE_SETTINGS = SettingsName[PauseSettings]("auto_pause")
+#: The key in the status.
+AUTO_PAUSE: Final = "auto_pause"
 #: The state of the instances and the router in the status of a cluster that is pausing, paused or resuming.
 PAUSED = "paused"
 #: Requests to an instance or the router. Both are answered with an `Activity`.

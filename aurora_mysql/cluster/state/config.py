@@ -31,6 +31,9 @@ MIN_MACHINE_TIMEOUT_S, MAX_MACHINE_TIMEOUT_S = 1.0, 60.0
 #: A writer's lease is this share of the machine timeout, so that it has ended when another machine takes over.
 _LEASE_SHARE = 0.6
 
+#: The content of run/config.json: the value of each field of ClusterConfig, whose type depends on the field's name.
+ConfigDocument = dict[str, Any]
+
 
 @dataclass(frozen=True, slots=True)
 class InstanceSpec:
@@ -250,7 +253,7 @@ class ClusterConfig:
             raise ConfigError(f"[admin] {source} is {'not set' if password is None else 'empty'}")
         return password
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> ConfigDocument:
         """Return the settings for instances, without the passwords of the administrator and of etcd."""
         values = dataclasses.asdict(self)
         values["data_dir"] = str(self.data_dir)

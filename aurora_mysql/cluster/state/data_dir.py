@@ -27,7 +27,7 @@ import string
 import uuid
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, NotRequired, TypedDict, Unpack
 
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
@@ -89,6 +89,28 @@ class ClusterState:
     routing_port: int = 0
     postgresql_port: int = 0
     postgresql_reader_port: int = 0
+
+
+class ProcessDetails(TypedDict, total=False):
+    """Only some kinds of process publish these."""
+
+    #: The command line of a process that the supervisor runs beside the instances.
+    command: list[str]
+    #: The host and the port on which the router listens.
+    address: list[str | int]
+
+
+class ProcessInfo(ProcessDetails):
+    """This is the content of run/NAME.json. Earlier releases omit the optional keys."""
+
+    pid: int
+    start_time: int | None
+    #: 0 if the process takes no requests.
+    control_port: int
+    #: The newest format of manifests that the process reads (running_formats.py).
+    manifest_format: NotRequired[int]
+    #: For a rename, the manager restarts the processes that lack this key.
+    follows_identity: NotRequired[bool]
 
 
 class DataDir:
@@ -270,18 +292,23 @@ class DataDir:
         refusal = f"a supervisor is already running on {self.root} (see `aurora-mysql status`)"
         return lock_file(self.run / "supervisor.lock", refusal)
 
-    def register_process(self, name: str, control_port: int, pid: int = 0, **extra: Any) -> None:
+    def register_process(self, name: str, control_port: int, pid: int = 0, **extra: Unpack[ProcessDetails]) -> None:
         """Publish the pid and control port of this process, or of `pid`, in run/NAME.json."""
         pid = pid or os.getpid()
-        document = {"pid": pid, "start_time": process_start_time(pid), "control_port": control_port, **extra}
-        document["manifest_format"] = manifest.FORMAT_VERSION  # for running_formats.py
-        document["follows_identity"] = True  # the manager restarts the processes of earlier releases for a rename
+        document: ProcessInfo = {
+            "pid": pid,
+            "start_time": process_start_time(pid),
+            "control_port": control_port,
+            **extra,
+            "manifest_format": manifest.FORMAT_VERSION,
+            "follows_identity": True,
+        }
         write_atomically(self.run / f"{name}.json", json.dumps(document))
 
-    def find_process(self, name: str) -> dict[str, Any] | None:
+    def find_process(self, name: str) -> ProcessInfo | None:
         """Return the published details of the process `name`, or None if it is not running."""
         try:
-            document: dict[str, Any] = json.loads((self.run / f"{name}.json").read_text())
+            document: ProcessInfo = json.loads((self.run / f"{name}.json").read_text())
         except (FileNotFoundError, ValueError):
             return None
         if process_start_time(document["pid"]) != document["start_time"]:

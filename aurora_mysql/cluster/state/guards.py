@@ -7,13 +7,14 @@ which apply from its first start. Its manager then turns them into groups (manag
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from dataclasses import asdict, dataclass, field
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.managed_settings import ManagedSettings
+from aurora_mysql.cluster.state.group_parameters import PARAMETERS, ParameterEntry, ParameterSettings, ParameterValue
+from aurora_mysql.cluster.state.managed_settings import ManagedSettings, SettingsName
 from aurora_mysql.cluster.state.security_groups import API_RULES, FILE_RULES
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError
@@ -21,7 +22,6 @@ from aurora_mysql.iam.login_tokens import SETTINGS_NAME as IAM_SETTINGS
 from aurora_mysql.network.firewall import Rule
 from aurora_mysql.util.durable_files import write_durably
 
-_PARAMETERS = "parameters"
 _EXPORTED_FILE = "guards.json"
 #: By field of ClusterConfig, the guard's place in the configuration file.
 _CONFIGURED = {
@@ -30,9 +30,19 @@ _CONFIGURED = {
 }
 
 
+class StoredGuards(TypedDict):
+    """This is the stored form of :class:`Guards`. Earlier releases don't write `formulas`."""
+
+    rules: Sequence[Rule] | None
+    parameters: dict[str, ParameterValue]
+    forwards_writes: bool
+    omitted: list[str]
+    formulas: NotRequired[dict[str, str]]
+
+
 @dataclass(frozen=True, slots=True)
 class Guards:
-    """A copy of a cluster inherits these settings besides its data. The field names are stored.
+    """A copy of a cluster inherits these settings besides its data.
 
     Attributes:
         rules: the rules of the API's security groups, or None if no group is attached.
@@ -42,11 +52,20 @@ class Guards:
         formulas: the text of the `parameters` that are formulas, which the copy's manager evaluates again.
     """
 
-    rules: list[Rule] | None = None
-    parameters: dict[str, Any] = field(default_factory=dict)
+    rules: Sequence[Rule] | None = None
+    parameters: dict[str, ParameterValue] = field(default_factory=dict)
     forwards_writes: bool = False
     omitted: list[str] = field(default_factory=list)
     formulas: dict[str, str] = field(default_factory=dict)
+
+    def to_json(self) -> StoredGuards:
+        return {
+            "rules": self.rules,
+            "parameters": self.parameters,
+            "forwards_writes": self.forwards_writes,
+            "omitted": self.omitted,
+            "formulas": self.formulas,
+        }
 
     def describe_kept(self) -> list[str]:
         """Return a description of each kind of guard that a copy inherits."""
@@ -74,21 +93,23 @@ def read_guards(directory: DataDir, root: RootKey | None, *, omit_settings: bool
     `omit_settings` is False for a copy that also gets the configuration file's settings and the manager's state.
     """
     managed = ManagedSettings(directory, root)
-    groups, parameters = managed.read(API_RULES), managed.read(_PARAMETERS) or {}
+    groups = managed.read(API_RULES)
+    parameters = managed.read(PARAMETERS) or {}
+    cluster = parameters.get("cluster", {})
     omitted = [f"{place} of the configuration file" for place in _list_configured_guards(directory)]
     omitted += [
         f"the parameter group of the instance {name}"
         for name, entry in parameters.get("instances", {}).items()
         if entry.get("has_own_group", True)
     ]
-    if managed.read(IAM_SETTINGS) is not None:
+    if managed.read(SettingsName[object](IAM_SETTINGS)) is not None:
         omitted.append("IAM authentication, so the copy refuses IAM logins")
     return Guards(
         None if groups is None else groups["rules"],
-        parameters.get("cluster", {}).get("values", {}),
+        cluster.get("values", {}),
         parameters.get("forwards_writes", False),
         omitted if omit_settings else [],
-        parameters.get("cluster", {}).get("formulas", {}),
+        cluster.get("formulas", {}),
     )
 
 
@@ -117,12 +138,13 @@ def _list_configured_guards(directory: DataDir) -> Iterator[str]:
 
 def write_guards(directory: DataDir, root: RootKey | None, guards: Guards) -> None:
     """Replace the security group rules and the parameters of a cluster that is not running."""
-    managed, cluster = ManagedSettings(directory, root), {"values": guards.parameters, "deferred": []}
+    managed = ManagedSettings(directory, root)
+    cluster: ParameterEntry = {"values": guards.parameters, "deferred": []}
     if guards.formulas:
         cluster["formulas"] = guards.formulas
     managed.write(API_RULES, None if guards.rules is None else {"rules": guards.rules})
-    parameters = {"cluster": cluster, "instances": {}, "forwards_writes": guards.forwards_writes}
-    managed.write(_PARAMETERS, parameters if guards.parameters or guards.forwards_writes else None)
+    parameters: ParameterSettings = {"cluster": cluster, "instances": {}, "forwards_writes": guards.forwards_writes}
+    managed.write(PARAMETERS, parameters if guards.parameters or guards.forwards_writes else None)
 
 
 def get_exported_path(export: Path) -> Path:
@@ -140,7 +162,7 @@ def save_guards(path: Path, guards: Guards | None) -> None:
     if guards is None:
         path.unlink(missing_ok=True)
     else:
-        write_durably(path, json.dumps(asdict(guards)).encode())
+        write_durably(path, json.dumps(guards.to_json()).encode())
 
 
 def load_guards(path: Path) -> Guards | None:
@@ -153,8 +175,8 @@ def load_guards(path: Path) -> Guards | None:
         raise ConfigError(f"{path} is damaged ({error!r}): remove it to restore without these guards") from None
 
 
-def parse_guards(values: Any) -> Guards:
+def parse_guards(values: StoredGuards) -> Guards:
     """Return the guards in decoded JSON. Raises ValueError, KeyError or TypeError."""
     rules = None if values["rules"] is None else [(str(net), int(a), int(b)) for net, a, b in values["rules"]]
-    formulas = dict(values.get("formulas", {}))  # earlier releases don't write them
+    formulas = dict(values.get("formulas", {}))
     return Guards(rules, dict(values["parameters"]), bool(values["forwards_writes"]), list(values["omitted"]), formulas)

@@ -8,18 +8,30 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import TypedDict
 
 from aurora_mysql.cluster.state.config import ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.data_dir import ClusterState
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.managed_settings import SettingsName
 
-#: The name of the managed settings.
-IDENTITY = "identity"
+
+class IdentitySettings(TypedDict):
+    """This is the stored form of :class:`Identity`."""
+
+    name: str
+    host: str
+    reader_host: str
+    routing_host: str
+    instance_names: Mapping[str, str]
+    instance_hosts: Mapping[str, str]
+
+
+IDENTITY = SettingsName[IdentitySettings]("identity")
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The field names are those of the managed settings. The mappings are by instance id."""
+    """These are the names and addresses of a cluster. The mappings are by instance id."""
 
     name: str
     host: str
@@ -29,14 +41,28 @@ class Identity:
     instance_hosts: Mapping[str, str] = field(default_factory=dict)
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> Identity | None:
+    def from_settings(cls, settings: IdentitySettings | None) -> Identity | None:
         """Return None for a cluster whose configuration file has its identity."""
         if settings is None:
             return None
-        return cls(**{one.name: settings[one.name] for one in dataclasses.fields(cls)})
+        return cls(
+            settings["name"],
+            settings["host"],
+            settings["reader_host"],
+            settings["routing_host"],
+            settings["instance_names"],
+            settings["instance_hosts"],
+        )
 
-    def to_settings(self) -> Settings:
-        return dataclasses.asdict(self)
+    def to_settings(self) -> IdentitySettings:
+        return {
+            "name": self.name,
+            "host": self.host,
+            "reader_host": self.reader_host,
+            "routing_host": self.routing_host,
+            "instance_names": dict(self.instance_names),
+            "instance_hosts": dict(self.instance_hosts),
+        }
 
     def update_config(self, config: ClusterConfig) -> ClusterConfig:
         return dataclasses.replace(

@@ -3,15 +3,46 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.config import ClusterConfig
-from aurora_mysql.cluster.state.managed_settings import Settings
+from aurora_mysql.cluster.state.group_parameters import ParameterValue
+from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.storage.buckets.access import BucketAccess
 
-RESOURCES, BACKUP, S3_ACCESS, LOAD = "resources", "backup", "s3", "load"
-#: The managed settings with the global variables that a blue/green deployment needs, whatever else sets them.
-FORCED_VARIABLES = "forced_variables"
+
+class InstanceSize(TypedDict):
+    """This is the stored form of :class:`Resources`."""
+
+    memory_bytes: int
+    threads: int
+
+
+class BackupWindows(TypedDict, total=False):
+    """A window that is missing or None follows the configuration file."""
+
+    retention_s: float | None
+    backtrack_window_s: float | None
+
+
+class S3Permissions(TypedDict):
+    """These say what the cluster's roles allow. An earlier release writes and reads only `is_allowed`."""
+
+    is_allowed: bool
+    may_load: NotRequired[bool]
+    may_export: NotRequired[bool]
+
+
+#: The size of each instance, by instance id.
+RESOURCES = SettingsName[dict[str, InstanceSize]]("resources")
+BACKUP = SettingsName[BackupWindows]("backup")
+S3_ACCESS = SettingsName[S3Permissions]("s3")
+#: The seconds for which each instance keeps its history of load, by instance id.
+LOAD = SettingsName[dict[str, float]]("load")
+#: The global variables that a blue/green deployment needs, whatever else sets them.
+FORCED_VARIABLES = SettingsName[dict[str, ParameterValue]]("forced_variables")
 _MIN_DUCKDB_BYTES, _MIN_ROW_STORE_BYTES = 64 << 20, 1 << 20
 
 
@@ -23,7 +54,9 @@ class Resources:
     threads: int
 
 
-def apply_resources(config: ClusterConfig, settings: Settings, instance_id: str) -> tuple[ClusterConfig, Resources]:
+def apply_resources(
+    config: ClusterConfig, settings: Mapping[str, InstanceSize] | None, instance_id: str
+) -> tuple[ClusterConfig, Resources]:
     """Return the configuration and the size of one instance.
 
     DuckDB gets half of the memory and the row store a quarter. The rest is left for sessions, plans and transactions.
@@ -42,25 +75,26 @@ def apply_resources(config: ClusterConfig, settings: Settings, instance_id: str)
     return sized, resources
 
 
-def apply_s3_access(access: BucketAccess, settings: Settings) -> BucketAccess:
+def apply_s3_access(access: BucketAccess, settings: S3Permissions | None) -> BucketAccess:
     """Return the S3 settings for SQL statements. A cluster of the API may only do what it has a role for."""
     if settings is None:
         return access
-    either = settings["is_allowed"]  # an earlier release's manager writes only this
-    may_load, may_export = (bool(settings.get(name, either)) for name in ("may_load", "may_export"))
+    either = settings["is_allowed"]
+    may_load, may_export = bool(settings.get("may_load", either)), bool(settings.get("may_export", either))
     return dataclasses.replace(access, may_load=may_load, may_export=may_export)
 
 
-def apply_backup_windows(config: ClusterConfig, settings: Settings) -> ClusterConfig:
+def apply_backup_windows(config: ClusterConfig, settings: BackupWindows | None) -> ClusterConfig:
     """Return `config` with the retention period and the backtrack window that `settings` has."""
-    given = {name: float(value) for name, value in (settings or {}).items() if value is not None}
+    given = settings or {}
+    retention_s, window_s = given.get("retention_s"), given.get("backtrack_window_s")
     return dataclasses.replace(
         config,
-        backup_retention_s=given.get("retention_s", config.backup_retention_s),
-        backtrack_window_s=given.get("backtrack_window_s", config.backtrack_window_s),
+        backup_retention_s=config.backup_retention_s if retention_s is None else float(retention_s),
+        backtrack_window_s=config.backtrack_window_s if window_s is None else float(window_s),
     )
 
 
-def choose_load_retention_s(config: ClusterConfig, settings: Settings, instance_id: str) -> float:
+def choose_load_retention_s(config: ClusterConfig, settings: Mapping[str, float] | None, instance_id: str) -> float:
     """Return how long an instance keeps its history of load. `settings` has the API's periods by instance."""
     return float((settings or {}).get(instance_id, config.load_retention_s))

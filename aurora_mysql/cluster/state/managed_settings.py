@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, Generic, TypeVar, overload
 
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.sealed_files import is_sealed, read_sealed, write_sealed
@@ -21,22 +21,32 @@ RELOAD = "reload_settings"
 #: The content of one file, or None if the manager has not set it.
 Settings = dict[str, Any] | None
 
+T = TypeVar("T")
+
+
+class SettingsName(str, Generic[T]):
+    """This is the name of one file, which also tells the type checker that the file's content is a `T`."""
+
 
 class ManagedSettings:
     """Reads and writes the files of one cluster. They are encrypted if the cluster is."""
 
     def __init__(self, directory: DataDir, root: RootKey | None) -> None:
         self._directory, self._root = directory.root / "managed", root
-        self._watchers: list[tuple[str, Callable[[Settings], None]]] = []
-        self._applied: dict[str, Settings] = {}
+        self._watchers: list[tuple[str, Callable[[Any], None]]] = []
+        self._applied: dict[str, object] = {}
         self._lock = asyncio.Lock()
 
-    def read(self, name: str) -> Settings:
-        """Return one file's content. Raises ConfigError if the file is damaged."""
+    @overload
+    def read(self, name: SettingsName[T]) -> T | None: ...
+    @overload
+    def read(self, name: str) -> Any: ...
+    def read(self, name: str) -> Any:
+        """Return one file's content, or None if the manager has not set it. Raises ConfigError if the file is damaged."""
         text = read_sealed(self._directory / name, self._root)
         return None if text is None else dict(json.loads(text))
 
-    def write(self, name: str, settings: Settings) -> None:
+    def write(self, name: str, settings: Mapping[str, object] | None) -> None:
         """Replace one file. An equal one is kept, because a paused cluster resumes when a file changes."""
         if settings is None:
             (self._directory / name).unlink(missing_ok=True)
@@ -51,7 +61,11 @@ class ManagedSettings:
         except (ConfigError, OSError, ValueError):  # writing repairs the file, or reports the error
             return False
 
-    def watch(self, name: str, apply: Callable[[Settings], None]) -> None:
+    @overload
+    def watch(self, name: SettingsName[T], apply: Callable[[T | None], None]) -> None: ...
+    @overload
+    def watch(self, name: str, apply: Callable[[Settings], None]) -> None: ...
+    def watch(self, name: str, apply: Callable[[Any], None]) -> None:
         """Call `apply` with the file's content now, and whenever :meth:`reload` finds a change."""
         if name not in self._applied:
             self._applied[name] = self.read(name)

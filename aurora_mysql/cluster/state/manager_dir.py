@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, NotRequired, TypedDict
 
 from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.data_dir import DataDir, lock_file, write_atomically
@@ -31,6 +31,25 @@ DEFAULT_KEY_FILE = "default.key"
 MANAGED_CONFIG = "cluster.toml"
 #: Supervisors start this module by name, because they import nothing of the manager.
 MANAGER_MODULE = "aurora_mysql.manager.main"
+
+
+class ManagerAddress(TypedDict):
+    """This is the content of manager/address. Earlier releases omit `dns_port`."""
+
+    url: str
+    port: int
+    region: str
+    pid: int
+    dns_port: NotRequired[int | None]
+
+
+class ManagerContent(TypedDict):
+    """A bucket keeps this of the manager. Only the manager knows the types of its `tables`."""
+
+    format_version: int
+    tables: Any
+    #: The text of the file DEFAULT_KEY_FILE, if it exists.
+    default_key: str | None
 
 
 def find_managed_config(root: Path) -> Path | None:
@@ -82,7 +101,7 @@ class ManagerDir:
             raise ConfigError("this manager has not received the state from the other machines yet: try again")
         return dict(tables[ADMIN_KEY_TABLE])
 
-    def read_content(self, root: RootKey | None) -> dict[str, Any] | None:
+    def read_content(self, root: RootKey | None) -> ManagerContent | None:
         """Return the state's format, its tables and the default key, or None if there is no state.
 
         `root` is the root key of the directory's cluster. Raises ConfigError if a file is damaged.
@@ -98,15 +117,16 @@ class ManagerDir:
         }
 
     def save_address(self, url: str, port: int, region: str, pid: int, dns_port: int | None = None) -> None:
-        address = {"url": url, "port": port, "region": region, "pid": pid, "dns_port": dns_port}
+        address: ManagerAddress = {"url": url, "port": port, "region": region, "pid": pid, "dns_port": dns_port}
         write_atomically(self._address_path, json.dumps(address))
 
-    def read_address(self) -> dict[str, Any] | None:
-        """Return what the last manager to listen has saved, or None if none ever did. Older ones omit `dns_port`."""
+    def read_address(self) -> ManagerAddress | None:
+        """Return what the last manager to listen has saved, or None if none ever did."""
         try:
-            return dict(json.loads(self._address_path.read_text()))
+            address: ManagerAddress = json.loads(self._address_path.read_text())
         except FileNotFoundError:
             return None
+        return address
 
     def find_url(self) -> str | None:
         """Return the URL of the manager if it is listening."""

@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import base64
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
+from aurora_mysql.cluster.state.config import ConfigDocument
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.guards import Guards, parse_guards, read_guards
-from aurora_mysql.cluster.state.manager_dir import ManagerDir
+from aurora_mysql.cluster.state.guards import Guards, StoredGuards, parse_guards, read_guards
+from aurora_mysql.cluster.state.manager_dir import ManagerContent, ManagerDir
 from aurora_mysql.cluster.state.restored_config import format_settings
 from aurora_mysql.cluster.state.restored_dir import read_initial_password
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
@@ -29,6 +30,38 @@ _KEY = "recovery.json"
 _PURPOSE = "recovery file"
 #: The file is built again when one of these changes.
 _SOURCES = ("run/config.json", "admin-password", "managed/*", "manager/state", "manager/*key", "volume/*/keyrings/*")
+
+
+class _Settings(TypedDict):
+    guards: StoredGuards
+    #: The text of the restored cluster's configuration file.
+    toml: str
+
+
+class _Secrets(TypedDict, total=False):
+    """This is the plain text of `_Sealed`."""
+
+    settings: _Settings | None
+    password: str
+    manager: ManagerContent | None
+
+
+class _Sealed(TypedDict):
+    root_id: str
+    #: The encrypted `_Secrets`, in Base64.
+    data: str
+
+
+class _Document(TypedDict):
+    """This is the content of the file. An encrypted cluster has its `settings` only in `sealed`."""
+
+    format_version: int
+    cluster_id: str
+    name: str
+    root_key_id: str
+    keyrings: list[str]
+    settings: _Settings | None
+    sealed: _Sealed | None
 
 
 class RecoveryUploader:
@@ -54,12 +87,12 @@ class RecoveryUploader:
         if self._uploaded is not None and bucket.read(_KEY) != self._uploaded:
             self._uploaded_versions = None
 
-    def _build_document(self) -> dict[str, Any]:
+    def _build_document(self) -> _Document:
         directory, root, state = self._directory, self._root, self._directory.load()
         config, store = _read_config(directory), open_keyrings(directory)
         keyrings = [keyring for root_id in store.root_ids() for keyring in store.read(root_id)[:1]]
-        settings = {
-            "guards": asdict(read_guards(directory, root, omit_settings=False)),
+        settings: _Settings = {
+            "guards": read_guards(directory, root, omit_settings=False).to_json(),
             "toml": format_settings(config),
         }
         key = root
@@ -67,7 +100,7 @@ class RecoveryUploader:
             if self._own_key is None or self._own_key[0] != name:
                 self._own_key = (name, *make_key(directory.root, name))
             key, keyrings = self._own_key[1], [*keyrings, self._own_key[2]]
-        document: dict[str, Any] = {
+        document: _Document = {
             "format_version": FORMAT_VERSION,
             "cluster_id": state.cluster_id,
             "name": state.name,
@@ -78,13 +111,13 @@ class RecoveryUploader:
         }
         if key is not None:
             password, manager = read_initial_password(directory, root), ManagerDir(directory).read_content(root)
-            text = json.dumps({"settings": settings, "password": password, "manager": manager})
+            text = json.dumps(_Secrets(settings=settings, password=password, manager=manager))
             ciphertext = encrypt_bytes(key, _PURPOSE, text.encode(), state.cluster_id.encode())
             document["sealed"] = {"root_id": key.id, "data": base64.b64encode(ciphertext).decode()}
         return document
 
 
-def _read_config(directory: DataDir) -> dict[str, Any]:
+def _read_config(directory: DataDir) -> ConfigDocument:
     path = directory.run / "config.json"
     try:
         return dict(json.loads(path.read_text()))
@@ -96,12 +129,12 @@ def _read_config(directory: DataDir) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True)
 class RecoveredState:
-    """A cluster's settings and secrets. `manager` is what :meth:`ManagerDir.read_content` returned."""
+    """A cluster's settings and secrets."""
 
     guards: Guards
     toml: str = ""
     password: str = ""
-    manager: dict[str, Any] | None = None
+    manager: ManagerContent | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,7 +145,7 @@ class RecoveryFile:
     name: str = "aurora"
     root_key_id: str = ""
     keyrings: tuple[Keyring, ...] = ()
-    settings: dict[str, Any] | None = None
+    settings: _Settings | None = None
     sealed: tuple[str, bytes] | None = None
 
     @classmethod
@@ -122,16 +155,14 @@ class RecoveryFile:
             return None
         source = f"{bucket}/{_KEY}"
         try:
-            document = json.loads(data)
+            document: _Document = json.loads(data)
             if document["format_version"] > FORMAT_VERSION:
                 raise VolumeFormatError(f"{source} was written by a newer version")
             keyrings = tuple(Keyring.decode(text.encode(), source) for text in document["keyrings"])
-            sealed = document["sealed"] and (
-                document["sealed"]["root_id"],
-                base64.b64decode(document["sealed"]["data"]),
-            )
-            names = (str(document[name]) for name in ("cluster_id", "name", "root_key_id"))
-            return cls(next(names), next(names), next(names), keyrings, document["settings"], sealed)
+            stored = document["sealed"]
+            sealed = None if stored is None else (stored["root_id"], base64.b64decode(stored["data"]))
+            names = str(document["cluster_id"]), str(document["name"]), str(document["root_key_id"])
+            return cls(*names, keyrings, document["settings"], sealed)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise ConfigError(f"{source} is damaged: {error!r}") from None
 
@@ -148,7 +179,7 @@ class RecoveryFile:
         Raises:
             KeyUnavailableError: no key unlocks them. ConfigError: they are damaged.
         """
-        content: dict[str, Any] = {"settings": self.settings}
+        content: _Secrets = {"settings": self.settings}
         if self.sealed is not None:
             root_id, ciphertext = self.sealed
             key = unlock([self.find_keyring(root_id)], also=moved_key)

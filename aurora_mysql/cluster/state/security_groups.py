@@ -4,20 +4,30 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import TypedDict
 
+from aurora_mysql.cluster.state.managed_settings import SettingsName
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.firewall import MAX_PORT, Rule
 
+
+class RuleSettings(TypedDict):
+    """These managed settings have the rules of one source. JSON stores each rule as a list."""
+
+    rules: Sequence[Rule]
+
+
 SECTION = "security_group"
-#: The names of the managed settings that hold the API's rules and the file's rules, each as {"rules": [Rule, ...]}.
-API_RULES, FILE_RULES = "security_groups", "configured_security_groups"
+#: The rules of the API's security groups.
+API_RULES = SettingsName[RuleSettings]("security_groups")
+#: The rules of the configuration file.
+FILE_RULES = SettingsName[RuleSettings]("configured_security_groups")
 #: Every new connection is compared with the rules on the event loop.
 MAX_RULES = 1000
 
 
-def parse_security_groups(content: Any, where: str) -> tuple[Rule, ...]:
+def parse_security_groups(content: object, where: str) -> tuple[Rule, ...]:
     """Return the rules of all tables. Raises ConfigError."""
     if not isinstance(content, list) or not all(isinstance(table, Mapping) for table in content):
         raise ConfigError(f"{where}: write security groups as [[{SECTION}]] tables")
@@ -36,18 +46,18 @@ def parse_security_groups(content: Any, where: str) -> tuple[Rule, ...]:
     return tuple(rules)
 
 
-def _as_list(value: Any) -> list[Any]:
+def _as_list(value: object) -> list[object]:
     return value if isinstance(value, list) else [value]
 
 
-def _parse_network(value: Any, location: str) -> str:
+def _parse_network(value: object, location: str) -> str:
     try:
         return str(ipaddress.ip_network(str(value).strip()))
     except ValueError as error:
         raise ConfigError(f'{location} sources: {error}; write a network such as "10.0.0.0/16"') from None
 
 
-def _parse_ports(value: Any, location: str) -> tuple[int, int]:
+def _parse_ports(value: object, location: str) -> tuple[int, int]:
     if match := re.fullmatch(r"([0-9]{1,5})(?:-([0-9]{1,5}))?", str(value).replace(" ", "")):
         first, last = int(match[1]), int(match[2] or match[1])
         if first <= last <= MAX_PORT:
