@@ -302,7 +302,7 @@ def _detach_from_terminal() -> None:
     log.warning("the terminal was closed; the cluster keeps running until `aurora-mysql stop`")
 
 
-def _call_supervisor(options: argparse.Namespace, op: str, *, timeout_s: float = 120.0, **args: Any) -> Any:
+def _call_supervisor(options: argparse.Namespace, op: Any, *, timeout_s: float = 120.0, **args: Any) -> Any:
     directory = DataDir(_load_config(options).data_dir)
     directory.load()
     process_info = directory.find_process("supervisor")

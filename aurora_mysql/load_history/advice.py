@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import TypedDict
 
 from aurora_mysql.engine.duckdb_reason import DuckDbReason
 from aurora_mysql.engine.waits import CPU_WAITS, Wait
@@ -83,7 +84,13 @@ def find_plan_obstacle(statement: Statement) -> str | None:
     return None
 
 
-def build_plan_request(statement: Statement) -> dict[str, object]:
+class PlanRequest(TypedDict):
+    sql: str
+    database: str
+    account: list[str]
+
+
+def build_plan_request(statement: Statement) -> PlanRequest:
     """Return the arguments of the request `run_sql` that explains the example with its own account's privileges."""
     account = [statement.account_user, statement.account_host]
     # With a format, the client's text can't supply an option of EXPLAIN.

@@ -5,12 +5,19 @@ from __future__ import annotations
 import argparse
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.cluster.state.config_values import parse_amount
 
 CONFIG_HELP = "configuration file (default: conf/cluster.toml, if present)"
 DATA_DIR_HELP = "data directory (default: data_dir in the configuration, or ./data)"
+
+
+class CallSupervisor(Protocol):
+    """Sends a request to the supervisor of the cluster that `options` name. Raises ControlError."""
+
+    def __call__(self, options: argparse.Namespace, request: Request[R], /, *, timeout_s: float = ...) -> R: ...
 
 
 def add_action(actions: Any, name: str, text: str, run: Any = None) -> argparse.ArgumentParser:

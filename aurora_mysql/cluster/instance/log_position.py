@@ -5,9 +5,9 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator, Mapping
-from typing import TypedDict
 
 from aurora_mysql.cluster.instance.context import InstanceContext
+from aurora_mysql.cluster.process.instance_rpc import LogPosition
 from aurora_mysql.cluster.process.rpc import ControlError
 from aurora_mysql.engine.engine import Engine
 from aurora_mysql.errors import MySQLError
@@ -16,21 +16,6 @@ from aurora_mysql.replication.source.store import load_unlogged
 
 #: The counters must fit in one message of the control protocol.
 MAX_COUNTERS = 20_000
-
-
-class LogPosition(TypedDict):
-    """The binary log's end at one LSN.
-
-    Attributes:
-        gtids: the logged transactions up to `lsn`.
-        unlogged: by kind, a description of the last change that the log omits, which includes its time.
-        counters: the AUTO_INCREMENT counters and PostgreSQL's sequences, by a digest of their names.
-    """
-
-    lsn: int
-    gtids: str
-    unlogged: dict[str, str]
-    counters: dict[str, int]
 
 
 async def read_log_position(instance: InstanceContext, with_counters: bool) -> LogPosition:

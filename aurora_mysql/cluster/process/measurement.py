@@ -2,20 +2,42 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TypedDict
 
-#: One instance's measurement. The keys are part of the control protocol:
-#:
-#:   pid, role, state, lag_ms  as in `status`
-#:   clock_s                   the monotonic time of the measurement on the instance's machine
-#:   cpu_s, memory_bytes       the process's CPU time and resident memory
-#:   free_memory_bytes         the memory that is available on its machine
-#:   vcpus                     the cores that it is configured to use, at most those of its machine
-#:   connections               its client connections
-#:   values                    its Prometheus metrics; see monitoring/measurements.py
-#:
-#: The last three are missing if the instance is too busy to answer, or runs an earlier release.
-Measurement = dict[str, Any]
+from aurora_mysql.cluster.process.status_document import Role
+
+
+class InstanceCounters(TypedDict, total=False):
+    """The part of a measurement that the instance reports. It is missing if that is busy, or of an earlier release.
+
+    Attributes:
+        vcpus: the cores that it is configured to use. The supervisor limits them to those of its machine.
+        connections: its client connections.
+        values: its Prometheus metrics; see monitoring/measurements.py.
+    """
+
+    vcpus: int
+    connections: int
+    values: dict[str, float]
+
+
+class Measurement(InstanceCounters):
+    """One instance's measurement. The first four keys are as in the status document.
+
+    Attributes:
+        clock_s: the monotonic time of the measurement on the instance's machine.
+        cpu_s, memory_bytes: the process's CPU time and resident memory.
+        free_memory_bytes: the memory that is available on its machine.
+    """
+
+    pid: int | None
+    role: Role
+    state: str
+    lag_ms: float | None
+    clock_s: float
+    cpu_s: float
+    memory_bytes: int
+    free_memory_bytes: int
 
 
 def compute_cpu_percent(earlier: Measurement, later: Measurement) -> float | None:

@@ -14,8 +14,9 @@ import json
 import logging
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Any
+from typing import Any, overload
 
+from aurora_mysql.cluster.process.methods import R, Request
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.util.tcp_server import MAX_LINE_BYTES, ConnectionServer
 
@@ -110,13 +111,18 @@ class ControlClient:
     def is_closed(self) -> bool:
         return self._listening.done() or bool(self._listening.cancelling())
 
-    async def call(self, op: str, /, *, timeout_s: float = 10.0, **args: Any) -> Any:
-        """Run `op` on the peer and return its result.
+    @overload
+    async def call(self, request: Request[R], /, *, timeout_s: float = 10.0) -> R: ...
+    @overload
+    async def call(self, request: str, /, *, timeout_s: float = 10.0, **args: Any) -> Any: ...
+    async def call(self, request: Request[R] | str, /, *, timeout_s: float = 10.0, **args: Any) -> Any:
+        """Run `request` on the peer and return its result.
 
         Raises:
-            UnansweredError: the peer disconnected or did not respond within `timeout_s`.
+            NoResponseError: the peer disconnected or did not respond within `timeout_s`.
             ControlError: the request was rejected or failed.
         """
+        op, args = (request, args) if isinstance(request, str) else (request.op, dict(request.args))
         if self.is_closed:
             raise NoResponseError(f"{op}: the process disconnected")
         self._next_id += 1
@@ -151,7 +157,7 @@ class ControlClient:
                     future.set_exception(ConnectionResetError())
 
     def close(self) -> None:
-        """Close the connection. Pending calls raise UnansweredError."""
+        """Close the connection. Pending calls raise NoResponseError."""
         self._listening.cancel()
         with contextlib.suppress(OSError, RuntimeError):
             self._writer.close()

@@ -7,6 +7,7 @@ import logging
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from typing import TypedDict
 
 from aurora_mysql.engine.commit_log import InFlight
 from aurora_mysql.engine.time_slice import ensure_task
@@ -24,6 +25,14 @@ log = logging.getLogger(__name__)
 
 #: The status variable with which `aurora-mysql migrate` notices that its comparison is outdated.
 _LOCAL_WRITE_STATUS = "Aurora_replica_local_write_lsn"
+
+
+class ReplicationErrorDocument(TypedDict):
+    """The last error of replication from a source, as the status document shows it."""
+
+    number: int
+    is_stopped: bool
+    time_s: float
 
 
 class ReplicaService:
@@ -87,7 +96,7 @@ class ReplicaService:
     def failure(self) -> Failure:
         return self.activity.failure if self.is_running else self._store.state.failure
 
-    def describe_error(self) -> dict[str, object] | None:
+    def describe_error(self) -> ReplicationErrorDocument | None:
         """Return `replication_error` of the status document. It omits the message, which may quote rows."""
         if not (failure := self.failure).errno:
             return None

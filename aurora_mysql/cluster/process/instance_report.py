@@ -1,0 +1,85 @@
+"""The types of what an instance reports about itself, in its heartbeats and in its responses.
+
+Every key is optional, because the supervisor starts with an empty report, and an earlier release lacks the newer keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, TypedDict
+
+from aurora_mysql.cluster.process.status_document import InstanceResources, Role
+
+if TYPE_CHECKING:  # the supervisor must not load this module
+    from aurora_mysql.replication.replica.service import ReplicationErrorDocument
+
+
+class CacheReport(TypedDict, total=False):
+    """The state of the instance's memory and of its row store."""
+
+    memory: dict[str, int]
+    warm_percent: float
+    is_warm: bool
+    row_store: str
+    has_tables: bool
+    is_overdue: bool
+
+
+class WriterReport(TypedDict, total=False):
+    """The keys that only a writer reports. Those from `has_tenure` on need a multi-machine cluster.
+
+    Attributes:
+        has_tenure: the writer has its lease.
+        placed, held_up: see `Placement` in instance/placement.py.
+        places: the locations of the storage copies.
+    """
+
+    replication_error: ReplicationErrorDocument | None
+    modes: Sequence[str]
+    has_bucket: bool
+    upload_wanted: bool
+    has_tenure: bool
+    is_full: bool
+    placed: int
+    held_up: str
+    places: Sequence[dict[str, object]]
+
+
+class InstanceReport(CacheReport, WriterReport, total=False):
+    """An instance's whole report.
+
+    Attributes:
+        passed_port: the port for proxied clients and links, once the instance accepts clients.
+        catching_up, accepts_links: reported only to the supervisor.
+        hydrating: reported only by an earlier release, which can't take a checkpoint meanwhile.
+    """
+
+    pid: int
+    state: str
+    role: Role
+    visible_lsn: int
+    applied_lsn: int
+    lag_ms: float | None
+    epoch: int
+    stream_port: int
+    metrics_port: int
+    resources: InstanceResources
+    checkpoint_wanted: bool
+    checkpoint_rank: int
+    passed_port: int
+    catching_up: bool
+    accepts_links: bool
+    hydrating: bool
+
+
+class Heartbeat(InstanceReport, total=False):
+    """A report with its sender's identity. The receiver removes `token`.
+
+    Attributes:
+        loop_age_s, loop_is_at: the time since the event loop last ran, and what it is running if it has stalled.
+    """
+
+    id: str
+    token: str
+    loop_age_s: float
+    loop_is_at: str

@@ -1,0 +1,197 @@
+"""The types of the document that `aurora-mysql status --json` prints.
+
+Users' programs read these keys, and processes of different releases exchange them. A key is optional if an earlier
+release does not report it, or if the command does not without a supervisor.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Literal, NotRequired, TypedDict
+
+from aurora_mysql.cluster.state.auto_pause import PauseStatus
+
+if TYPE_CHECKING:  # the command line must not load these modules
+    from aurora_mysql.backup.archiver import ArchiveDocument
+    from aurora_mysql.backup.history import BackupDocument
+    from aurora_mysql.replication.replica.service import ReplicationErrorDocument
+
+Role = Literal["writer", "reader"]
+
+
+class Endpoints(TypedDict):
+    """The addresses for clients and for Prometheus, as HOST:PORT. `instances` and `metrics` are keyed by id."""
+
+    cluster: str
+    reader: str
+    routing: NotRequired[str | None]
+    postgresql: NotRequired[str | None]
+    postgresql_reader: NotRequired[str | None]
+    socket: NotRequired[str | None]
+    instances: dict[str, str]
+    metrics: dict[str, str]
+
+
+class InstanceResources(TypedDict):
+    memory_bytes: int
+    threads: int
+
+
+class InstanceSummary(TypedDict):
+    """This is what is known of an instance even without a supervisor."""
+
+    id: str
+    role: Role
+    pid: int | None
+    state: str
+    applied_lsn: int
+    lag_ms: float | None
+
+
+class InstanceStatus(InstanceSummary, total=False):
+    """One entry of `instances`. `machine` is present only in a multi-machine cluster."""
+
+    warm_percent: float | None
+    is_warm: bool
+    row_store: str | None
+    has_tables: bool
+    memory: dict[str, int] | None
+    replication_error: ReplicationErrorDocument | None
+    modes: Sequence[str]
+    tier: int
+    resources: InstanceResources | None
+    endpoint: str
+    listens_on: list[str]
+    zone: str
+    machine: str
+
+
+class RouterStatus(TypedDict):
+    state: str
+    pid: int | None
+    retired_processes: int
+    counters: dict[str, int]
+
+
+class CopyDocument(TypedDict):
+    """One storage copy; see `CopyStatus` in storage/quorum/layout.py."""
+
+    id: int
+    az: str
+    path: str
+    scl: int
+    state: str
+    bytes: int
+    filled_percent: float
+    latency_ms: float | None
+    free_bytes: int | None
+    tail: bool
+    machine: NotRequired[str]
+
+
+class VolumeUsage(TypedDict):
+    used_bytes: int
+    data_bytes: int
+    left_bytes: int
+    max_bytes: int
+    groups: int
+    group_bytes: int
+
+
+class RedoScrub(TypedDict):
+    rounds: int
+    damaged: int
+    copy: int
+    checked_bytes: int
+
+
+class ChunkScrub(TypedDict):
+    rounds: int
+    checked_bytes: int
+    repaired: int
+    lost: int
+
+
+class MembershipStatus(TypedDict):
+    """The version of the set of copies. `change` describes a replacement in progress, and is otherwise empty."""
+
+    number: int
+    change: str
+
+
+class DiskStatus(TypedDict, total=False):
+    """This is empty while the writer is being promoted."""
+
+    is_full: bool
+    windows_shortened_at: str | None
+
+
+class VolumeDocument(TypedDict):
+    vdl: int
+    epoch: int
+    size_bytes: int
+    usage: VolumeUsage
+    copies: list[CopyDocument]
+    scrub: RedoScrub
+    chunk_scrub: ChunkScrub
+    membership: MembershipStatus
+    disk: NotRequired[DiskStatus]
+    archive: NotRequired[ArchiveDocument]
+
+
+class EncryptionStatus(TypedDict):
+    """The optional keys are present if `enabled` is true."""
+
+    enabled: bool
+    key: NotRequired[str]
+    state: NotRequired[str]
+    reason: NotRequired[str]
+
+
+class MachineStatus(TypedDict):
+    """One machine. `keeps` has the zones that it stores, and `etcd` the state of its member, if it has one."""
+
+    name: str
+    address: str
+    port: int
+    zone: str
+    region: str
+    leaving: bool
+    state: str
+    etcd: NotRequired[str | None]
+    keeps: list[str]
+    clock_offset_ms: float | None
+    release: str
+
+
+class MachinesStatus(TypedDict):
+    """All machines. `own` is the one that has answered, and `held_up` says why the cluster is not `settled`."""
+
+    own: str
+    region: str
+    settled: bool
+    held_up: NotRequired[str]
+    etcd: str
+    etcd_available: NotRequired[bool]
+    list: list[MachineStatus]
+
+
+class Health(TypedDict):
+    state: Literal["ok", "degraded", "unavailable"]
+    problems: list[str]
+
+
+class StatusDocument(TypedDict):
+    """The whole document. `volume` is None without a writer. Only the command adds `cluster_id` and `health`."""
+
+    cluster_id: NotRequired[str]
+    health: NotRequired[Health]
+    supervisor: NotRequired[bool]
+    endpoints: Endpoints
+    instances: list[InstanceStatus]
+    router: NotRequired[RouterStatus | None]
+    volume: VolumeDocument | None
+    backup: BackupDocument | None
+    encryption: EncryptionStatus
+    machines: NotRequired[MachinesStatus]
+    auto_pause: NotRequired[PauseStatus]
