@@ -14,7 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from aurora_mysql.backup.archived_redo import find_last_time
 from aurora_mysql.backup.lineage import HistoryCheck, find_commit_time
@@ -38,6 +38,16 @@ OBJECT_BYTES = 16 << 20
 _RECORDS_PER_YIELD = 64
 
 
+class ArchiveDocument(TypedDict):
+    """This is the `archive` object of the volume's status."""
+
+    url: str | None
+    lag_s: float
+    complete_until: str | None
+    error: str | None
+    problems: NotRequired[list[str]]
+
+
 @dataclass(frozen=True, slots=True)
 class ArchiveStatus:
     """The archive's progress.
@@ -56,11 +66,14 @@ class ArchiveStatus:
     error: str = ""
     problems: tuple[str, ...] = ()
 
-    def to_json(self) -> dict[str, Any]:
-        """Return the `archive` object of the volume's status."""
-        until = format_instant(self.complete_us) if self.complete_us else None
-        progress = {"lag_s": self.lag_s, "complete_until": until, "error": self.error or None}
-        return {"url": self.url or None, **progress, "problems": list(self.problems)}
+    def to_json(self) -> ArchiveDocument:
+        return {
+            "url": self.url or None,
+            "lag_s": self.lag_s,
+            "complete_until": format_instant(self.complete_us) if self.complete_us else None,
+            "error": self.error or None,
+            "problems": list(self.problems),
+        }
 
 
 class Archiver:

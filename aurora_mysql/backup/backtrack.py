@@ -13,10 +13,10 @@ import logging
 import shutil
 import time
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, NotRequired, TypedDict
 
 from aurora_mysql.backup.archived_redo import ReadRedo
 from aurora_mysql.backup.history import BackupHistory, RestorePoint
@@ -51,6 +51,29 @@ _LOCK_WAIT_S = 1
 _MAX_ATTEMPTS = 5
 
 
+class BacktrackDocument(TypedDict):
+    """This is the form in which a :class:`BacktrackState` is sent."""
+
+    state: str
+    phase: str
+    done: int
+    error: str
+    to: str
+    before: str
+    lsn: int
+    rows: int
+    change_records: int
+    filled_tables: int
+    elapsed_s: float
+    paused_s: float
+
+
+class BacktrackProgress(BacktrackDocument):
+    """This is the state of the last backtrack. `requests` has that of the last one with an id, by that id."""
+
+    requests: NotRequired[dict[str, BacktrackDocument]]
+
+
 @dataclass(slots=True)
 class BacktrackState:
     """The progress of a backtrack, as reported to the operator.
@@ -71,8 +94,21 @@ class BacktrackState:
     elapsed_s: float = 0.0
     paused_s: float = 0.0
 
-    def to_dict(self) -> dict[str, Any]:
-        return asdict(self)
+    def to_dict(self) -> BacktrackDocument:
+        return {
+            "state": self.state,
+            "phase": self.phase,
+            "done": self.done,
+            "error": self.error,
+            "to": self.to,
+            "before": self.before,
+            "lsn": self.lsn,
+            "rows": self.rows,
+            "change_records": self.change_records,
+            "filled_tables": self.filled_tables,
+            "elapsed_s": self.elapsed_s,
+            "paused_s": self.paused_s,
+        }
 
 
 class _RetryBacktrack(Exception):

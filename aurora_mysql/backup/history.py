@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple, NotRequired, TypedDict
 
 from aurora_mysql.backup.archived_redo import (
     ReadRedo,
@@ -270,8 +270,28 @@ def _choose_base(
     return Checkpoint(0, 0, 1, store.cluster_id, ())
 
 
-def backup_status(history: BackupHistory, retention_s: float, backtrack_window_s: float) -> dict[str, Any]:
-    """Return the `backup` object of `aurora-mysql status`. `change_records` counts the records usable for backtrack.
+class BacktrackWindow(TypedDict):
+    """This says how far back a backtrack can go. `change_records` counts the records that it can use."""
+
+    window_s: float
+    window_actual_s: float
+    earliest: str
+    change_records: int
+
+
+class BackupDocument(TypedDict):
+    """This is the `backup` object of `aurora-mysql status`."""
+
+    earliest_restorable: str
+    retention_s: float
+    shortened_by: NotRequired[str | None]
+    checkpoints: int
+    snapshots: list[str]
+    backtrack: BacktrackWindow
+
+
+def backup_status(history: BackupHistory, retention_s: float, backtrack_window_s: float) -> BackupDocument:
+    """Return the `backup` object of `aurora-mysql status`.
 
     Raises:
         StorageError: if the volume can't be read.
