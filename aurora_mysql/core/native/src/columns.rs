@@ -47,8 +47,10 @@ pub enum ArrowType {
     Double,
     String,
     Binary,
-    /// The precision and the scale.
-    Decimal(usize, usize),
+    Decimal {
+        precision: usize,
+        scale: usize,
+    },
     /// A string with the digits of a wide decimal, in units of 10^-30.
     Bignum,
     Date,
@@ -99,8 +101,8 @@ impl ArrayBuilder {
             }
             (ArrowType::Binary, Value::Text(data) | Value::Bytes(data)) => self.push_string(data)?,
             (ArrowType::Bignum, _) => self.push_string(scale_digits(value, WIDE_SCALE)?.as_bytes())?,
-            (ArrowType::Decimal(..), Value::Null) => self.fixed.extend([0; 16]),
-            (ArrowType::Decimal(precision, scale), _) => {
+            (ArrowType::Decimal { .. }, Value::Null) => self.fixed.extend([0; 16]),
+            (ArrowType::Decimal { precision, scale }, _) => {
                 let units = scale_units(value, scale).filter(|it| it.unsigned_abs() < 10u128.pow(precision as u32))?;
                 self.fixed.extend(units.to_ne_bytes());
             }

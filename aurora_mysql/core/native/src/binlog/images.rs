@@ -18,12 +18,25 @@ pub enum Format {
     Unsigned(usize),
     Bit(usize),
     Float(usize),
-    /// The precision and the scale.
-    Decimal(usize, usize),
-    /// The bytes of the length, whether trailing zeros are dropped, and whether ASCII text needs no conversion.
-    String(usize, bool, bool),
-    Enum(usize, HashMap<String, u64>),
-    Set(usize, HashMap<String, u64>),
+    Decimal {
+        precision: usize,
+        scale: usize,
+    },
+    /// `drops_zeros` removes trailing zero bytes. With `keeps_ascii`, ASCII text needs no conversion.
+    String {
+        length_bytes: usize,
+        drops_zeros: bool,
+        keeps_ascii: bool,
+    },
+    /// These two take `size` bytes.
+    Enum {
+        size: usize,
+        numbers: HashMap<String, u64>,
+    },
+    Set {
+        size: usize,
+        bits: HashMap<String, u64>,
+    },
     Year,
     Date,
     /// These have the number of fractional digits.
@@ -46,7 +59,7 @@ pub fn append_image(columns: &[Column], row: &[u8], out: &mut Vec<u8>) -> Result
     for (number, column) in columns.iter().enumerate() {
         match (&column.format, *values.get(column.position).ok_or(Failure::Unfit)?) {
             (_, Value::Null) => out[nulls_at + number / 8] |= 1 << (number % 8),
-            (&Format::String(length_bytes, drops_zeros, keeps_ascii), Value::Text(data) | Value::Bytes(data)) => {
+            (&Format::String { length_bytes, drops_zeros, keeps_ascii }, Value::Text(data) | Value::Bytes(data)) => {
                 let start = out.len() + length_bytes;
                 out.resize(start, 0);
                 match column.conversion.as_ref().filter(|_| !(keeps_ascii && data.is_ascii())) {
@@ -76,11 +89,13 @@ fn append_fixed(format: &Format, value: Value, out: &mut Vec<u8>) -> Option<()> 
         }
         (Format::Float(8), Value::Float(number)) => out.extend(number.to_le_bytes()),
         (Format::Float(_), Value::Int(number)) => append_fixed(format, Value::Float(number as f64), out)?,
-        (&Format::Decimal(precision, scale), _) => append_decimal(&scale_digits(value, scale)?, precision, scale, out)?,
-        (Format::Enum(size, numbers), Value::Text(text)) => {
+        (&Format::Decimal { precision, scale }, _) => {
+            append_decimal(&scale_digits(value, scale)?, precision, scale, out)?
+        }
+        (Format::Enum { size, numbers }, Value::Text(text)) => {
             append_little((*numbers.get(str::from_utf8(text).ok()?)?).into(), *size, out)?;
         }
-        (Format::Set(size, bits), Value::Text(text)) => {
+        (Format::Set { size, bits }, Value::Text(text)) => {
             let mut members = str::from_utf8(text).ok()?.split(',').filter(|_| !text.is_empty());
             append_little(members.try_fold(0, |mask, member| Some(mask | bits.get(member)?))?.into(), *size, out)?;
         }

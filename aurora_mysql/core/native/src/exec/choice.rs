@@ -62,8 +62,11 @@ struct Loop {
 #[derive(Deserialize)]
 enum Read {
     Probe(usize),
-    /// An index, and the number of its columns that get values from other tables.
-    Key(usize, usize),
+    /// The first `parts` columns of an index get values from other tables.
+    Key {
+        index: usize,
+        parts: usize,
+    },
     Rows(usize),
     Buffer(BufferId),
 }
@@ -227,7 +230,7 @@ impl<'a> Execution<'a, '_> {
     fn reset(&mut self, candidate: &Candidate) {
         let code = &self.state.program.code;
         for instruction in &code.instructions[code.labels[candidate.start]..code.labels[candidate.end]] {
-            if let Instruction::Once(flag, _) = instruction {
+            if let Instruction::Once { flag, .. } = instruction {
                 self.state.registers[*flag] = Value::Null;
             }
         }
@@ -288,7 +291,7 @@ impl<'a> Execution<'a, '_> {
                 let count = match *read {
                     Read::Probe(_) if is_unbounded => size,
                     Read::Probe(number) => counts.entries[number],
-                    Read::Key(index, parts) => {
+                    Read::Key { index, parts } => {
                         let snapshot = snapshot.as_ref().ok_or(Declined::NotInRowStore)?;
                         let rows = snapshot.store.estimate_rows_per_key(&snapshot.table, index, parts);
                         self.state.require_found(rows.map(Some))?

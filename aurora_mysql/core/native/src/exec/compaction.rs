@@ -86,8 +86,8 @@ fn copy_row<'b>(row: &[Value], arena: &'b Bump) -> &'b mut [Value<'b>] {
 /// Returns one of the program's searches with the program's lifetime.
 fn find_search<'b>(program: &'b Program, search: &Search) -> &'b Search {
     let mut searches = program.code.instructions.iter().flat_map(|instruction| match instruction {
-        Instruction::Seek(_, search) => std::slice::from_ref(&**search),
-        Instruction::SeekBest(_, searches) => searches,
+        Instruction::Seek { search, .. } => std::slice::from_ref(&**search),
+        Instruction::SeekBest { searches, .. } => searches,
         _ => &[],
     });
     searches.find(|&other| std::ptr::eq(other, search)).expect("only these instructions open a cursor")

@@ -185,7 +185,7 @@ impl State<'_> {
     fn list_open_loops(&self) -> Vec<CursorId> {
         let code = &self.program.code;
         let find_cursor = |instruction: &Instruction| match *instruction {
-            Instruction::NextRow(cursor, .., end) | Instruction::NextBuffered(cursor, _, end)
+            Instruction::NextRow { cursor, end, .. } | Instruction::NextBuffered { cursor, end, .. }
                 if code.labels[end] > self.position =>
             {
                 Some(cursor)

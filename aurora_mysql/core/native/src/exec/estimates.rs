@@ -63,7 +63,9 @@ impl<'a> Execution<'a, '_> {
         for scan in search.scans.iter().filter(|_| search.inverted.is_empty()) {
             let snapshot = self.get_snapshot(&scan.index)?;
             let is_long = |choices: &Choices| match *choices {
-                Choices::Column(at, _) => self.state.buffers[at].rows.len() >= limit.max(MIN_UNPROBED_ITEMS),
+                Choices::Column { buffer, .. } => {
+                    self.state.buffers[buffer].rows.len() >= limit.max(MIN_UNPROBED_ITEMS)
+                }
                 _ => false,
             };
             if scan.ranges.iter().flat_map(|range| &range.prefix).any(is_long) {

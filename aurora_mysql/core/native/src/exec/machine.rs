@@ -277,12 +277,12 @@ impl<'a> Execution<'a, '_> {
                 |call: &CallId, arguments, destination| self::Request { call: Some(*call), arguments, destination };
             let (mut jump, mut is_unfinished) = (None, false);
             match instruction {
-                Copy(to, from) => state.registers[*to] = state.registers[*from],
-                Increment(to, step) => {
+                Copy { to, source } => state.registers[*to] = state.registers[*source],
+                Increment { to, step } => {
                     let Value::Int(number) = &mut state.registers[*to] else { return Err(Declined::Value) };
                     *number = number.saturating_add((*step).into());
                 }
-                Call(to, function, registers, fallback) => {
+                Call { to, function, arguments: registers, fallback } => {
                     let arguments: &[Value] = match registers[..] {
                         [only] => &[state.registers[only]],
                         [left, right] => &[state.registers[left], state.registers[right]],
@@ -300,19 +300,19 @@ impl<'a> Execution<'a, '_> {
                     state.charge_for(result)?;
                     state.registers[*to] = result;
                 }
-                Compare(to, comparison, left, right) => {
+                Compare { to, comparison, left, right } => {
                     let (left, right) = (state.registers[*left], state.registers[*right]);
                     state.work += left.count_bytes().min(right.count_bytes()) / BYTES_PER_WORK;
                     state.registers[*to] =
                         contain(|| compare::test(*comparison, left, right))?.ok_or(Declined::Value)?;
                 }
-                EqualityKey(to, from, collation) => {
-                    state.registers[*to] = state.compute_key(*collation, state.registers[*from], false)?;
+                EqualityKey { to, source, collation } => {
+                    state.registers[*to] = state.compute_key(*collation, state.registers[*source], false)?;
                 }
-                SortKey(to, from, collation) => {
-                    state.registers[*to] = state.compute_key(*collation, state.registers[*from], true)?;
+                SortKey { to, source, collation } => {
+                    state.registers[*to] = state.compute_key(*collation, state.registers[*source], true)?;
                 }
-                Now(to, digits, call) => {
+                Now { to, digits, call } => {
                     state.start_time_us = state.start_time_us.or_else(|| read_clock(self.flags));
                     let Some(time_us) = state.start_time_us else {
                         return Ok(Some(request(call, &[], Destination::Register(*to))));
@@ -323,11 +323,11 @@ impl<'a> Execution<'a, '_> {
                     let bits = RandomState::new().hash_one(state.work) >> (u64::BITS - f64::MANTISSA_DIGITS);
                     state.registers[*to] = Value::Float(bits as f64 / (1u64 << f64::MANTISSA_DIGITS) as f64);
                 }
-                Request(to, call, registers) => {
-                    return Ok(Some(request(call, state.collect(registers), Destination::Register(*to))));
+                Request { to, call, arguments } => {
+                    return Ok(Some(request(call, state.collect(arguments), Destination::Register(*to))));
                 }
-                Invoke(to, name, call, registers) => {
-                    let arguments = state.collect(registers);
+                Invoke { to, name, call, arguments } => {
+                    let arguments = state.collect(arguments);
                     match self.context.map(|it| (it.call_function(name, arguments, arena, &mut state.work), it.caller))
                     {
                         Some((Ok(result), _)) => state.registers[*to] = result,
@@ -341,42 +341,42 @@ impl<'a> Execution<'a, '_> {
                     return Ok(Some(state.pause()));
                 }
                 Jump(label) => jump = Some(label),
-                JumpIf(test, register, label) => jump = passes(*test, state.registers[*register])?.then_some(label),
-                Once(flag, label) => {
-                    jump = (!std::mem::replace(&mut state.registers[*flag], Value::Int(1)).is_null()).then_some(label);
+                JumpIf { test, value, target } => jump = passes(*test, state.registers[*value])?.then_some(target),
+                Once { flag, target } => {
+                    jump = (!std::mem::replace(&mut state.registers[*flag], Value::Int(1)).is_null()).then_some(target);
                 }
                 OnFailure(label) => state.on_failure = *label,
                 Choose(choice) => jump = Some(self.choose(choice, self.state.position - 1)?),
                 EndChoice => jump = self.end_choice()?,
                 Halt => return Ok(None),
 
-                Seek(cursor, search) => {
+                Seek { cursor, search } => {
                     if let Some(request) = self.seek(*cursor, search)? {
                         return Ok(Some(request));
                     }
                 }
-                SeekBest(cursor, searches) => {
+                SeekBest { cursor, searches } => {
                     if let Some(request) = self.seek_best(*cursor, searches)? {
                         return Ok(Some(request));
                     }
                 }
-                LockMatch(cursor, label) => jump = (!self.lock_match(*cursor)?).then_some(label),
-                NextRow(cursor, first, width, label) => match self.next_row(*cursor)? {
+                LockMatch { cursor, skipped } => jump = (!self.lock_match(*cursor)?).then_some(skipped),
+                NextRow { cursor, first, width, end } => match self.next_row(*cursor)? {
                     Step::Done(Some(row)) => {
                         self.load(*first, *width, row.data);
                         self.state.record_row(*cursor);
                         jump = self.count_read(*cursor)?;
                     }
-                    Step::Done(None) => (jump, self.state.rows_read) = (Some(label), self.state.rows_read + 1),
+                    Step::Done(None) => (jump, self.state.rows_read) = (Some(end), self.state.rows_read + 1),
                     Step::Unfinished => is_unfinished = true,
                 },
-                TextSearch(to, index, mode, from, refusal) => match state.registers[*from] {
+                TextSearch { to, index, mode, query, refusal } => match state.registers[*query] {
                     Value::Text(text) | Value::Bytes(text) => match self.prepare_text_search(index, *mode, text)? {
                         Step::Done(Some(number)) => self.state.registers[*to] = Value::Int(number as i128),
                         Step::Done(None) => {
                             return Ok(Some(request(
                                 refusal,
-                                self.state.collect(&[*from]),
+                                self.state.collect(&[*query]),
                                 Destination::Register(*to),
                             )));
                         }
@@ -384,39 +384,43 @@ impl<'a> Execution<'a, '_> {
                     },
                     other => state.registers[*to] = other.is_null().then_some(other).ok_or(Declined::Value)?,
                 },
-                Relevance(to, search, columns) => {
+                Relevance { to, search, columns } => {
                     let (search, columns) = (state.registers[*search], state.collect(columns));
                     self.state.registers[*to] = contain(|| self.rank(search, columns))??;
                 }
 
                 Clear(buffer) => state.buffers[*buffer] = Buffer::default(),
-                Append(buffer, registers) => {
-                    state.charge(registers.len())?;
-                    let row = state.collect(registers);
+                Append { buffer, values } => {
+                    state.charge(values.len())?;
+                    let row = state.collect(values);
                     state.buffers[*buffer].rows.push(row);
                 }
-                Load(buffer, call, registers) => {
-                    return Ok(Some(request(call, state.collect(registers), Destination::Buffer(*buffer))));
+                Load { buffer, call, arguments } => {
+                    return Ok(Some(request(call, state.collect(arguments), Destination::Buffer(*buffer))));
                 }
-                Unpack(buffer, register, width) => {
-                    let Value::Bytes(data @ [_, ..]) = state.registers[*register] else { return Err(Declined::Value) };
+                Unpack { buffer, source, width } => {
+                    let Value::Bytes(data @ [_, ..]) = state.registers[*source] else { return Err(Declined::Value) };
                     state.charge(data.len() / 2)?;
                     state.buffers[*buffer].rows = state.decode(data).chunks(*width).collect();
                 }
-                Find(to, buffer, key, others) => state.registers[*to] = contain(|| state.find(*buffer, key, others))??,
-                Sort(buffer, order) => contain(|| state.sort(*buffer, order))??,
-                Scan(cursor, buffer) => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
-                NextBuffered(cursor, registers, label) => {
-                    jump = (!state.next_buffered(*cursor, registers)?).then_some(label);
+                Find { to, buffer, key, others } => {
+                    state.registers[*to] = contain(|| state.find(*buffer, key, others))??
                 }
-                CountKey(to, buffer, key, step) => {
+                Sort { buffer, order } => contain(|| state.sort(*buffer, order))??,
+                Scan { cursor, buffer } => state.cursors[*cursor] = Cursor::Buffer(*buffer, 0),
+                NextBuffered { cursor, values, end } => {
+                    jump = (!state.next_buffered(*cursor, values)?).then_some(end);
+                }
+                CountKey { to, buffer, key, step } => {
                     state.registers[*to] = contain(|| state.count_key(*buffer, key, *step))??
                 }
 
-                Group(buffer, key, saved, count) => contain(|| state.select_group(*buffer, key, saved, *count))??,
-                Accumulate(buffer, number, aggregate) => contain(|| state.accumulate(*buffer, *number, aggregate))??,
-                FinishGroups(buffer, functions) => contain(|| state.finish_groups(*buffer, functions))??,
-                Window(buffer, window) => contain(|| state.compute_window(*buffer, window))??,
+                Group { buffer, key, saved, aggregate_count } => {
+                    contain(|| state.select_group(*buffer, key, saved, *aggregate_count))??
+                }
+                Accumulate { buffer, number, aggregate } => contain(|| state.accumulate(*buffer, *number, aggregate))??,
+                FinishGroups { buffer, functions } => contain(|| state.finish_groups(*buffer, functions))??,
+                Window { buffer, window } => contain(|| state.compute_window(*buffer, window))??,
             }
             if let Some(label) = jump {
                 self.state.position = code.labels[*label];

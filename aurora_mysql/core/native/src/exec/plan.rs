@@ -42,73 +42,91 @@ pub struct Code {
     pub found_rows: Option<Register>,
 }
 
-/// The first register of an instruction receives its result.
+/// One step of a program. The register `to` receives its result.
+///
+/// Python sends the operands of a variant with named fields as an array, in the order of the fields. It sends a single
+/// operand without the array, so such a variant has an unnamed field.
 #[derive(Deserialize)]
 pub enum Instruction {
-    Copy(Register, Register),
-    Increment(Register, i64),
-    /// If the function has no result for these arguments, the Python function is requested. That is how all warnings
-    /// and errors arise. Without one, the execution is declined.
-    Call(Register, Function, Vec<Register>, Option<CallId>),
-    Compare(Register, Comparison, Register, Register),
-    /// Replaces text with its equality key or its sort key.
-    EqualityKey(Register, Register, CollationId),
-    SortKey(Register, Register, CollationId),
-    /// The statement's start time in UTC, with this many fractional digits. The call reads a time that SET has fixed.
-    Now(Register, u32, CallId),
+    /// Copies a value.
+    Copy { to: Register, source: Register },
+    /// Adds `step` to the integer in `to`.
+    Increment { to: Register, step: i64 },
+    /// Computes a function. If it has no result for these arguments, the Python function `fallback` is requested. That
+    /// is how all warnings and errors arise. Without a fallback, the execution is declined.
+    Call { to: Register, function: Function, arguments: Vec<Register>, fallback: Option<CallId> },
+    /// Compares two values. The result is 1, 0 or NULL.
+    Compare { to: Register, comparison: Comparison, left: Register, right: Register },
+    /// Computes the equality key of a text, and copies any other value.
+    EqualityKey { to: Register, source: Register, collation: CollationId },
+    /// Computes the sort key of a text, and copies any other value.
+    SortKey { to: Register, source: Register, collation: CollationId },
+    /// Reads the statement's start time in UTC, with `digits` fractional digits. `call` reads a time that SET has fixed.
+    Now { to: Register, digits: u32, call: CallId },
+    /// Puts a random double from 0 to below 1 into the register.
     Random(Register),
-    Request(Register, CallId, Vec<Register>),
-    /// Calls the stored function that the statement has linked under this name. If that declines, it is requested.
-    Invoke(Register, Box<str>, CallId, Vec<Register>),
+    /// Requests the result of a Python function.
+    Request { to: Register, call: CallId, arguments: Vec<Register> },
+    /// Calls the stored function that the statement has linked under `name`. If that declines, `call` is requested.
+    Invoke { to: Register, name: Box<str>, call: CallId, arguments: Vec<Register> },
 
+    /// Continues at the label.
     Jump(Label),
-    JumpIf(Test, Register, Label),
-    /// Jumps unless this is the first time, which the register records.
-    Once(Register, Label),
+    /// Jumps if `value` passes the test.
+    JumpIf { test: Test, value: Register, target: Label },
+    /// Jumps unless this is the first time, which `flag` records.
+    Once { flag: Register, target: Label },
     /// Sets or clears the label at which the program continues if an instruction can't compute its values.
     OnFailure(Option<Label>),
     /// Jumps to one of several plans, each of which continues at the same `EndChoice`.
     Choose(Box<Choice>),
+    /// Follows the plans of a `Choose`.
     EndChoice,
+    /// Ends the program.
     Halt,
 
-    /// Opens a cursor on a search. `NextRow` decodes the first columns of its next row, or jumps after the last row.
-    Seek(CursorId, Box<Search>),
-    /// Like `Seek`, with the search that has the fewest rows.
-    SeekBest(CursorId, Vec<Search>),
-    NextRow(CursorId, Register, usize, Label),
+    /// Opens a cursor on a search.
+    Seek { cursor: CursorId, search: Box<Search> },
+    /// Opens a cursor on the search that has the fewest rows.
+    SeekBest { cursor: CursorId, searches: Vec<Search> },
+    /// Decodes the first `width` columns of the cursor's next row into the registers that start at `first`. After the
+    /// last row, it jumps to `end`.
+    NextRow { cursor: CursorId, first: Register, width: usize, end: Label },
     /// Follows the conditions of a locking or traced search. Jumps if SKIP LOCKED passes over the cursor's row.
-    LockMatch(CursorId, Label),
-    /// Prepares the search of a full-text index for a string, and returns its number. The call reports an invalid string.
-    TextSearch(Register, Box<Index>, TextMode, Register, CallId),
-    /// Ranks the columns of a row for the search with this number.
-    Relevance(Register, Register, Vec<Register>),
+    LockMatch { cursor: CursorId, skipped: Label },
+    /// Prepares the search of a full-text index for `query`, and returns its number. `refusal` reports an invalid query.
+    TextSearch { to: Register, index: Box<Index>, mode: TextMode, query: Register, refusal: CallId },
+    /// Ranks the columns of a row for the full-text search whose number is in `search`.
+    Relevance { to: Register, search: Register, columns: Vec<Register> },
 
+    /// Empties the buffer.
     Clear(BufferId),
-    Append(BufferId, Vec<Register>),
+    /// Adds a row to a buffer.
+    Append { buffer: BufferId, values: Vec<Register> },
     /// Fills a buffer with the rows that a Python function returns.
-    Load(BufferId, CallId, Vec<Register>),
-    /// Fills a buffer with the encoded values in a register. There must be at least one row of this width.
-    Unpack(BufferId, Register, usize),
-    /// Tests whether a row of a buffer starts with a key, as IN does. The first such row's other values go to the second
-    /// list. The buffer must not change afterwards.
-    Find(Register, BufferId, Vec<Register>, Vec<Register>),
-    /// Sorts stably by columns, each of which may be descending.
-    Sort(BufferId, Vec<(usize, bool)>),
+    Load { buffer: BufferId, call: CallId, arguments: Vec<Register> },
+    /// Fills a buffer with the encoded values in `source`. There must be at least one row of `width` values.
+    Unpack { buffer: BufferId, source: Register, width: usize },
+    /// Tests whether a row of a buffer starts with `key`, as IN does. The first such row's other values go to `others`.
+    /// The buffer must not change afterwards.
+    Find { to: Register, buffer: BufferId, key: Vec<Register>, others: Vec<Register> },
+    /// Sorts a buffer stably. `order` lists columns, each with whether it is descending.
+    Sort { buffer: BufferId, order: Vec<(usize, bool)> },
     /// Opens a cursor on a buffer. The cursor also sees rows that are appended later.
-    Scan(CursorId, BufferId),
-    NextBuffered(CursorId, Vec<Register>, Label),
-    /// Reads how often the buffer has counted a key, and then adds to that number, which stays at least 0.
-    CountKey(Register, BufferId, Vec<Register>, i64),
+    Scan { cursor: CursorId, buffer: BufferId },
+    /// Copies the next row of a buffer's cursor into `values`. After the last row, it jumps to `end`.
+    NextBuffered { cursor: CursorId, values: Vec<Register>, end: Label },
+    /// Reads how often the buffer has counted `key`, and then adds `step` to that number, which stays at least 0.
+    CountKey { to: Register, buffer: BufferId, key: Vec<Register>, step: i64 },
 
-    /// Selects the group of a key. A new group gets a row with the second list, and this many aggregates.
-    Group(BufferId, Vec<Register>, Vec<Register>, usize),
+    /// Selects the group of `key`. A new group gets a row with the values of `saved`, and `aggregate_count` aggregates.
+    Group { buffer: BufferId, key: Vec<Register>, saved: Vec<Register>, aggregate_count: usize },
     /// Adds to the selected group's aggregate with this number.
-    Accumulate(BufferId, usize, Box<Aggregate>),
+    Accumulate { buffer: BufferId, number: usize, aggregate: Box<Aggregate> },
     /// Appends the results of the aggregates to the row of each group.
-    FinishGroups(BufferId, Vec<AggregateFunction>),
+    FinishGroups { buffer: BufferId, functions: Vec<AggregateFunction> },
     /// Sorts a buffer for a window, and appends the function's result to each row.
-    Window(BufferId, Box<Window>),
+    Window { buffer: BufferId, window: Box<Window> },
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -303,7 +321,10 @@ pub enum Choices {
     /// The first column of a buffer.
     Buffer(BufferId),
     /// A column of a buffer. The values that a prefix takes from one buffer in succession come from the same row.
-    Column(BufferId, usize),
+    Column {
+        buffer: BufferId,
+        column: usize,
+    },
 }
 
 /// Its numbers are registers, or in a window the columns of a row.
@@ -363,11 +384,23 @@ pub enum WindowFunction {
     PercentRank,
     CumeDist,
     Ntile(usize),
-    /// The value, the distance and the default.
-    Lag(usize, usize, usize),
-    Lead(usize, usize, usize),
-    /// The value, and its position in the frame.
-    NthValue(usize, usize),
+    /// Reads `value` in the row that is `distance` rows earlier, or else `default` in the current row.
+    Lag {
+        value: usize,
+        distance: usize,
+        default: usize,
+    },
+    /// Reads `value` in the row that is `distance` rows later, or else `default` in the current row.
+    Lead {
+        value: usize,
+        distance: usize,
+        default: usize,
+    },
+    /// Reads `value` in the row of the frame that has this position, from 1.
+    NthValue {
+        value: usize,
+        position: usize,
+    },
     LastValue(usize),
     Aggregate(Aggregate),
 }

@@ -40,7 +40,7 @@ impl Program {
         zone: Zone,
         functions: Vec<Option<PureFunction>>,
     ) -> Self {
-        let calls_python = code.instructions.iter().any(|one| matches!(one, Instruction::Request(..)));
+        let calls_python = code.instructions.iter().any(|one| matches!(one, Instruction::Request { .. }));
         Self { code, constants, collations, zone, functions, calls_python, overruns: 0.into() }
     }
 

@@ -85,7 +85,7 @@ impl<'a> State<'a> {
         let (mut prefixes, mut last_buffer) = (vec![(Row::default(), 0)], None);
         for (part, choices) in index.parts.iter().zip(prefix) {
             let (given, earlier) = (self.list_choices(choices), std::mem::take(&mut prefixes));
-            let buffer = if let Choices::Column(at, _) = *choices { Some(at) } else { None };
+            let buffer = if let Choices::Column { buffer, .. } = *choices { Some(buffer) } else { None };
             let accept = |state: &mut Self, value: Value<'a>| -> Attempt<_> {
                 if value.is_null() && !matches!(choices, Choices::NullSafe(_)) {
                     return Ok(None);
@@ -123,7 +123,7 @@ impl<'a> State<'a> {
             Choices::Values(ref registers) => self.collect(registers),
             Choices::NullSafe(register) => self.collect(&[register]),
             Choices::Buffer(at) => list_column(at, 0),
-            Choices::Column(at, column) => list_column(at, column),
+            Choices::Column { buffer, column } => list_column(buffer, column),
         }
     }
 

@@ -78,14 +78,14 @@ impl<'a> State<'a> {
                     larger + (place.row - in_larger) / size
                 })
             }
-            Lag(value, distance, default) => {
+            Lag { value, distance, default } => {
                 place.row.checked_sub(read_count(*distance)?).map_or(row[*default], |at| rows[at][*value])
             }
-            Lead(value, distance, default) => {
+            Lead { value, distance, default } => {
                 rows.get(place.row.saturating_add(read_count(*distance)?)).map_or(row[*default], |other| other[*value])
             }
-            NthValue(value, number) => {
-                rows[frame].get(read_count(*number)?.checked_sub(1)?).map_or(Value::Null, |other| other[*value])
+            NthValue { value, position } => {
+                rows[frame].get(read_count(*position)?.checked_sub(1)?).map_or(Value::Null, |other| other[*value])
             }
             LastValue(value) => rows[frame].last().map_or(Value::Null, |other| other[*value]),
             Aggregate(aggregate) => {

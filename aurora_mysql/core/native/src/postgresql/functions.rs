@@ -23,10 +23,16 @@ const QUOTIENT_DIGITS: i32 = 16;
 pub enum Function {
     /// Rounds a number to an integer of this type.
     Integer(Type),
-    /// Prints a value of the first type, and reads the text as the second.
-    Recast(Type, Type),
+    /// Prints a value of the type `source`, and reads the text as `target`.
+    Recast {
+        source: Type,
+        target: Type,
+    },
     /// Fits a text to a number of characters. An explicit cast may cut off more than spaces.
-    FitText(usize, bool),
+    FitText {
+        length: usize,
+        is_explicit: bool,
+    },
     /// Rounds a timestamp to this many fractional digits.
     FitTimestamp(u32),
     NotNegative,
@@ -53,13 +59,13 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
             };
             kind.holds_integer(number).then_some(Int(number))?
         }
-        (Recast(from, to), &[value]) => {
+        (Recast { source: from, target: to }, &[value]) => {
             let (mut text, zone) = (Vec::new(), Some(environment.zone));
             append_value(&mut text, from, false, value, zone)?;
             read_value(to, false, arena.alloc_slice_copy(&text), zone, arena)?
         }
-        (FitText(length, _), &[Text(text)]) if text.len() <= length || count_chars(text) <= length => Text(text),
-        (FitText(length, is_explicit), &[Text(text)]) => {
+        (FitText { length, .. }, &[Text(text)]) if text.len() <= length || count_chars(text) <= length => Text(text),
+        (FitText { length, is_explicit }, &[Text(text)]) => {
             let (kept, rest) = text.split_at(find_offset(text, length));
             (is_explicit || trim_spaces(rest).is_empty()).then_some(Text(kept))?
         }
@@ -113,6 +119,6 @@ fn find_member<'a>(document: &'a [u8], key: &[u8], is_text: bool, environment: &
             let text = serde_json::from_slice::<String>(string).ok().filter(|text| !text.contains('\0'))?;
             Some(Text(environment.arena.alloc_str(&text).as_bytes()))
         }
-        member => call(Function::Recast(Type::Jsonb, Type::Text), &[Text(member)], environment),
+        member => call(Function::Recast { source: Type::Jsonb, target: Type::Text }, &[Text(member)], environment),
     }
 }

@@ -4,7 +4,8 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{self, Poll, Waker};
 
-use crate::write::{Answer, Exchange, Request};
+use crate::write::request::EncodedRequest;
+use crate::write::{Answer, Exchange};
 
 pub struct PausedOperation<T> {
     future: Pin<Box<dyn Future<Output = T>>>,
@@ -30,7 +31,7 @@ impl<T: Send + 'static> PausedOperation<T> {
         self.future.as_mut().poll(&mut task::Context::from_waker(Waker::noop()))
     }
 
-    pub fn take_request(&mut self) -> Option<Request> {
+    pub fn take_request(&mut self) -> Option<EncodedRequest> {
         self.exchange.request.take()
     }
 }

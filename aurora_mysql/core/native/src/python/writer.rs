@@ -28,7 +28,8 @@ use crate::value::{Value, Values, encode_values};
 use crate::write::description::{Plan, Table};
 use crate::write::operation::Operation;
 use crate::write::progress::{Progress, describe_update};
-use crate::write::{Answer, Exchange, FETCH_PAGES, Input, Mark, Outcome, Stop, Writer};
+use crate::write::request::{FETCH_PAGES, PAUSE};
+use crate::write::{Answer, Exchange, Input, Mark, Outcome, Stop, Writer};
 
 fn unwrap_programs(programs: Vec<Bound<Program>>) -> Vec<Arc<crate::exec::machine::Program>> {
     programs.iter().map(|program| program.get().0.clone()).collect()
@@ -205,7 +206,7 @@ impl RowWriter {
             return PyList::new(py, rows)?.into_bound_py_any(py);
         }
         let request = running.take_request().ok_or_else(|| PyRuntimeError::new_err("there is no request"))?;
-        self.releases_gil = request.name == "pause";
+        self.releases_gil = request.name == PAUSE;
         if request.name == FETCH_PAGES {
             return (request.name, request.table, [missed.map(MissedPages)]).into_bound_py_any(py);
         }

@@ -35,7 +35,10 @@ pub enum Operation {
     Close(usize),
     Jump(Position),
     /// Enters a block: its variables become NULL, and its cursors are closed.
-    Reset(Vec<usize>, Vec<usize>),
+    Reset {
+        variables: Vec<usize>,
+        cursors: Vec<usize>,
+    },
     /// An EXIT handler has the end of its block.
     EndHandler(Option<Position>),
     Halt,

@@ -110,7 +110,7 @@ impl Frame {
             Operation::Jump(target) => self.jump(target),
             Operation::Return => self.has_returned = true,
             Operation::Close(cursor) => self.cursors[cursor] = None,
-            Operation::Reset(ref variables, ref cursors) => {
+            Operation::Reset { ref variables, ref cursors } => {
                 variables.iter().for_each(|&at| self.variables[at].clear());
                 cursors.iter().for_each(|&at| self.cursors[at] = None);
             }

@@ -21,7 +21,11 @@ use crate::write::description::{Event, Timing};
 pub enum Site {
     /// The name in an `Invoke` instruction.
     Call(String),
-    Trigger(TableId, Timing, Event),
+    Trigger {
+        table: TableId,
+        timing: Timing,
+        event: Event,
+    },
 }
 
 pub struct Link {

@@ -146,7 +146,7 @@ impl<'a> Session<'a> {
                 frame.cursors[at].iter_mut().for_each(Cursor::skip_row);
                 return Ok(Ending::Done);
             }
-            (Action::Call(inputs, outputs), _) => {
+            (Action::Call { inputs, outputs }, _) => {
                 return self.call(context, (routine, frame), step, (inputs, outputs), arena).map(|()| Ending::Done);
             }
             (Action::Into(targets), _) => {

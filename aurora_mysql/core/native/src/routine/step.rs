@@ -65,8 +65,11 @@ pub enum Action {
     Open(usize),
     Write,
     Send(ResultFormat),
-    /// Each part gives a value to a parameter. Afterwards, the listed parameters go to variables of the caller.
-    Call(Vec<Target>, Vec<(usize, Target)>),
+    /// Each part gives a value to one of `inputs`. Afterwards, the parameters in `outputs` go to variables of the caller.
+    Call {
+        inputs: Vec<Target>,
+        outputs: Vec<(usize, Target)>,
+    },
     Begin,
     Commit,
 }

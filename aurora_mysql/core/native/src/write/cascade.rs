@@ -9,8 +9,9 @@ use bumpalo::Bump;
 
 use super::description::{Action, ForeignKey, Table};
 use super::keys::Claims;
+use super::request::Request;
 use super::values::is_forbidden_null;
-use super::{Answer, Outcome, Request, Writer, to_value};
+use super::{Answer, Outcome, Writer};
 use crate::context::Declined;
 use crate::exec::Row;
 use crate::ids::TableId;
@@ -94,16 +95,16 @@ impl<'a> Writer<'a> {
                 true => Err(Declined::NotInRowStore),
                 false => self.try_find(table, child, &key.lookup, values).await?,
             };
-            let place = [to_value(key.lookup.call), to_value(depth)];
+            let request = Request::FindChildren { call: key.lookup.call, depth, values, new_values };
             let batch = match found {
                 Ok(rows) => rows,
-                Err(reason) => self.look_up(("find_children", reason), table, &place, &[values, new_values]).await?,
+                Err(reason) => self.look_up(request, table, reason).await?,
             };
             let mut has_more = self.change_children(&parent, number, batch, unfinished).await?;
             while has_more {
                 let arena = Bump::new();
                 let mut writer = self.with_arena(&arena);
-                let batch = writer.ask(("read_children", Declined::ManyRows), table, &place[1..], &[]).await?;
+                let batch = writer.ask(Request::ReadChildren { depth }, table, Declined::ManyRows).await?;
                 has_more = writer.change_children(&parent, number, batch, unfinished).await?;
                 self.state.work = writer.into_work();
             }
@@ -157,12 +158,12 @@ impl<'a> Writer<'a> {
             return NEXT;
         }
         if is_postponed {
-            self.ask(("postpone_referenced", Declined::Constraint), table, &[to_value(number)], &[old]).await?;
+            self.ask(Request::PostponeReferenced { number, row: old }, table, Declined::Constraint).await?;
             return Ok(ControlFlow::Break(()));
         }
         if action == Action::Restrict || depth >= MAX_CASCADE_DEPTH {
-            let place = [to_value(number), to_value(u8::from(action != Action::Restrict))];
-            return Err(self.refuse("refuse_referenced", table, &place, &[old]).await);
+            let request = Request::RefuseReferenced { number, is_too_deep: action != Action::Restrict, row: old };
+            return Err(self.refuse(request, table).await);
         }
         if is_pending {
             unfinished.push((table.clone(), encode_values(old), new.map(encode_values)));
@@ -185,8 +186,7 @@ impl<'a> Writer<'a> {
         if let Some(child) = key.child.get() {
             return Ok(child);
         }
-        let request = || Request { name: "describe", table: Some(id), values: encode_values(&[]), rows: Vec::new() };
-        match self.exchange(Declined::Constraint, request).await? {
+        match self.exchange(Request::Describe, Some(id), Declined::Constraint).await? {
             Answer::Table(child) => Ok(key.child.get_or_init(|| child)),
             _ => Err(Declined::Constraint.into()),
         }
@@ -208,14 +208,14 @@ impl<'a> Writer<'a> {
         }
         let has_nulls = key.other_positions.iter().any(|&at| is_forbidden_null(child, at, image));
         if has_nulls || (key.has_other_types && values.is_some()) {
-            let stored = self.ask_for_row("store_cascaded", parent, &[to_value(number)], &[parent_row, image]).await?;
+            let stored = self.ask_for_row(Request::StoreCascaded { number, parent_row, row: image }, parent).await?;
             image.copy_from_slice(stored);
         }
         self.generate(child, image, false).await?;
         self.check(child, image, Some(row)).await?;
         if let Some(unique) = self.find_duplicate(child, row, image, false, &mut Claims::new()).await? {
-            let place = [to_value(number), to_value(unique)];
-            return Err(self.refuse("refuse_cascaded_duplicate", parent, &place, &[parent_row, image]).await);
+            let request = Request::RefuseCascadedDuplicate { number, unique, parent_row, row: image };
+            return Err(self.refuse(request, parent).await);
         }
         self.require_parents(child, image, Some(row), Some(&key.name)).await?;
         Ok(image)

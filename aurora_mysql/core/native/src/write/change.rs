@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::description::{Assignment, Event, Table, Timing};
 use super::ids::read_id;
 use super::keys::{Claims, changes_indexes, encode_identity, name_values};
-use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
+use super::request::Request;
+use super::{Input, Outcome, Writer, is_same, unless_skipped};
 use crate::exec::Row;
 use crate::locks::mode::Mode;
 use crate::value::{Value, encode_values};
@@ -58,7 +59,7 @@ impl<'a> Writer<'a> {
         let is_outside = |&(_, &at): &(usize, &usize)| matches!(input.values[at], Value::Null | Value::Int(0));
         if let Some((number, _)) = rules.view_checks.iter().enumerate().find(is_outside).filter(|_| !is_same(old, new))
         {
-            return Err(self.refuse("refuse_outside_view", self.table, &[to_value(number)], &[]).await);
+            return Err(self.refuse(Request::RefuseOutsideView { number }, self.table).await);
         }
         self.replace(old, new).await
     }
@@ -126,7 +127,7 @@ impl<'a> Writer<'a> {
         self.lock_table(table.identity.id, Mode::Exclusive).await?;
         while changes_indexes(table, old, new) {
             if let Some(number) = self.find_duplicate(table, old, new, true, &mut claims).await? {
-                return Err(self.refuse("refuse_duplicate", table, &[to_value(number)], &[new]).await);
+                return Err(self.refuse(Request::RefuseDuplicate { number, row: new }, table).await);
             }
             let find = || {
                 self.context.find_blocked_insertion(table.identity.id, &encode_values(new), Some(&encode_values(old)))

@@ -215,6 +215,9 @@ pub enum Source {
     Constant(usize),
     Computed(Expr),
     Default,
-    /// The input value at this position is the number of the assignment that applies to the row.
-    OneOf(usize, Vec<Assignment>),
+    /// The input value at the position `selector` is the number of the assignment that applies to the row.
+    OneOf {
+        selector: usize,
+        options: Vec<Assignment>,
+    },
 }

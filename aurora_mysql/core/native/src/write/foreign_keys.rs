@@ -1,7 +1,8 @@
 //! Checks that the parents of a row exist.
 
 use super::description::{ForeignKey, Identity, Table};
-use super::{Outcome, Writer, to_value};
+use super::request::Request;
+use super::{Outcome, Writer};
 use crate::context::Declined;
 use crate::exec::Row;
 use crate::exec::locking::name_row;
@@ -63,10 +64,10 @@ impl<'a> Writer<'a> {
                 }
             }
             if key.postpones.1 {
-                self.ask(("postpone_orphan", Declined::Constraint), table, &[to_value(number)], &[row]).await?;
+                self.ask(Request::PostponeOrphan { number, row }, table, Declined::Constraint).await?;
                 continue;
             }
-            return Err(self.refuse("refuse_orphan", table, &[to_value(number)], &[row]).await);
+            return Err(self.refuse(Request::RefuseOrphan { number, row }, table).await);
         }
         Ok(())
     }
@@ -117,7 +118,7 @@ impl<'a> Writer<'a> {
             match self.context.find_incoming(parent.id, &index, &range, false, name) {
                 Ok(None) => return Ok(()),
                 Ok(Some(name)) => return self.lock(parent.id, &name, Mode::KeyShare).await.map(|_| ()),
-                Err(Declined::BulkRows) => _ = self.ask(("pause", Declined::BulkRows), self.table, &[], &[]).await?,
+                Err(Declined::BulkRows) => _ = self.ask(Request::Pause, self.table, Declined::BulkRows).await?,
                 // The other transaction's spill file has failed, so this one waits for all of its rows.
                 Err(_) => {
                     return self.wait(self.context.lock(&Name::of_table(Kind::Table, parent.id), Mode::Shared)).await;

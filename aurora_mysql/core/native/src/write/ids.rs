@@ -1,5 +1,6 @@
 //! Generates AUTO_INCREMENT values and hidden keys.
 
+use super::request::Request;
 use super::storage::Storage;
 use super::{Outcome, Writer, to_value};
 use crate::context::Declined;
@@ -41,23 +42,23 @@ impl<'a> Writer<'a> {
         let is_plain = ids.step.is_none() && (self.exchange.is_none() || count == 1 || self.is_loaded(table));
         let first = match is_plain.then(|| self.context.generate_ids(table.identity.id, count, false)).flatten() {
             Some(first) => first.into(),
-            None => read_id(self.ask_for_id("reserve_ids", count).await?),
+            None => read_id(self.ask_for_id(Request::ReserveIds { count }).await?),
         };
         (self.progress.ids.next, self.progress.ids.end) = (first + step, first + i128::from(count) * step);
         // InnoDB's counter stops at the type's maximum, so a full table reports a duplicate.
         Ok(table.auto_increment.map_or(first, |(_, max)| first.min(max.into())))
     }
 
-    async fn ask_for_id(&mut self, name: &'static str, argument: impl TryInto<i128>) -> Outcome<Value<'a>> {
+    async fn ask_for_id(&mut self, request: Request<'_>) -> Outcome<Value<'a>> {
         self.context.transaction().uses_counters |= self.exchange.is_some();
-        let rows = self.ask((name, Declined::InstanceState), self.table, &[to_value(argument)], &[]).await?;
+        let rows = self.ask(request, self.table, Declined::InstanceState).await?;
         Ok(rows.first().and_then(|row| row.first()).copied().unwrap_or(Value::Null))
     }
 
     /// Has Python report a DOUBLE id that is too large for an integer.
     pub(super) async fn check_id(&mut self, position: usize, id: Value<'a>) -> Outcome {
         if let (Storage::Double, Value::Float(MIN_REFUSED_ID..)) = (&self.table.columns[position].storage, id) {
-            self.ask(("report_huge_id", Declined::Value), self.table, &[id], &[]).await?;
+            self.ask(Request::ReportHugeId { value: id }, self.table, Declined::Value).await?;
         }
         Ok(())
     }
@@ -89,7 +90,7 @@ impl<'a> Writer<'a> {
         if self.plan.rules.uses_sequence {
             self.context.record_stored_id(self.table.identity.id, stored);
         } else if self.progress.ids.step.is_some() || !self.context.record_id(self.table.identity.id, stored) {
-            self.ask_for_id("advance_counter", stored).await?;
+            self.ask_for_id(Request::AdvanceCounter { stored }).await?;
         }
         Ok(())
     }
@@ -103,7 +104,7 @@ impl<'a> Writer<'a> {
             None => {
                 if self.progress.hidden_keys.is_empty() {
                     let count = (self.progress.rows / ROWS_PER_RESERVED_KEY).clamp(1, MAX_RESERVED_IDS);
-                    let first = read_id(self.ask_for_id("generate_hidden_keys", count).await?);
+                    let first = read_id(self.ask_for_id(Request::GenerateHiddenKeys { count }).await?);
                     self.progress.hidden_keys = first..first + i128::from(count);
                 }
                 Ok(self.progress.hidden_keys.next().map_or(Value::Null, Value::Int))

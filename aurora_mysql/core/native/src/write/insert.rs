@@ -3,8 +3,9 @@
 use super::description::{Assignment, DefaultValue, Event, Timing};
 use super::ids::read_id;
 use super::keys::Claims;
+use super::request::Request;
 use super::values::{is_default, is_forbidden_null};
-use super::{Input, Outcome, Writer, is_same, to_value, unless_skipped};
+use super::{Input, Outcome, Writer, is_same, unless_skipped};
 use crate::exec::Row;
 use crate::locks::mode::Mode;
 use crate::locks::name::Name;
@@ -105,8 +106,7 @@ impl<'a> Writer<'a> {
                 row[at] = match self.convert(table, at, Value::Int(id), false)? {
                     Some(stored) => stored,
                     None => {
-                        self.ask_for_value("store_id", table, &[Value::Int(id), to_value(self.progress.rows)], &[])
-                            .await?
+                        self.ask_for_value(Request::StoreId { value: id, number: self.progress.rows }, table).await?
                     }
                 };
             }
@@ -160,7 +160,7 @@ impl<'a> Writer<'a> {
                     new.generated_id.filter(|_| !is_on_id).inspect(|&id| self.progress.ids.give_back(id));
                     return match &rules.assignments {
                         Some(assignments) => self.update_duplicate(assignments, input, existing, row).await,
-                        None => Err(self.refuse("refuse_duplicate", table, &[to_value(number)], &[row]).await),
+                        None => Err(self.refuse(Request::RefuseDuplicate { number, row }, table).await),
                     };
                 }
                 let is_unnoticed = table.children.is_empty() && table.triggers.iter().all(|one| one.1 != Event::Delete);
@@ -209,7 +209,7 @@ impl<'a> Writer<'a> {
         let view_lsn = self.context.transaction().view_lsn;
         // Only a write shows the row to a read view that is older than the row.
         if view_lsn.is_some_and(|lsn| lsn != self.context.get_visible_lsn())
-            && self.ask_for_value("has_stale_view", self.table, &[], &[]).await? == Value::Int(1)
+            && self.ask_for_value(Request::HasStaleView, self.table).await? == Value::Int(1)
         {
             self.write(self.table, Some(row), Some(row)).await?;
         }

@@ -5,7 +5,8 @@
 use bumpalo::Bump;
 
 use super::description::{Identity, Key, Lookup, Table, Unique};
-use super::{FETCH_PAGES, Outcome, Stop, Writer, to_value};
+use super::request::Request;
+use super::{Outcome, Stop, Writer};
 use crate::context::{Attempt, Declined};
 use crate::exec::machine::{Execution, State};
 use crate::exec::plan::Index;
@@ -48,8 +49,7 @@ impl<'a> Writer<'a> {
     /// Has Python check that the session may use a table, unless it has done so for this mode.
     pub(super) async fn open(&mut self, table: TableId, intention: Option<Mode>) -> Outcome {
         if self.exchange.is_some() && !self.progress.opened.contains(&(table, intention)) {
-            let mode = intention.map_or(Value::Null, |mode| Value::Text(mode.label().as_bytes()));
-            self.ask(("open", Declined::SessionState), self.table, &[to_value(table.0), mode], &[]).await?;
+            self.ask(Request::Open { table_id: table, mode: intention }, self.table, Declined::SessionState).await?;
             self.progress.opened.push((table, intention));
         }
         Ok(())
@@ -72,7 +72,7 @@ impl<'a> Writer<'a> {
     /// Waits if a request has joined a queue.
     pub(super) async fn wait(&mut self, request: Attempt<()>) -> Outcome {
         if request.is_err() {
-            self.ask(("wait", Declined::LockWait), self.table, &[], &[]).await?;
+            self.ask(Request::Wait, self.table, Declined::LockWait).await?;
             self.context.is_queued.set(false);
         }
         Ok(())
@@ -94,7 +94,7 @@ impl<'a> Writer<'a> {
     /// Returns the equality keys of values of a key's columns. `owner` has the key in its description.
     pub(super) async fn normalize(&mut self, owner: &'a Table, key: &Key, values: Row<'a>) -> Outcome<Row<'a>> {
         if let Some(call) = key.call {
-            return self.ask_for_row("normalize", owner, &[to_value(call)], &[values]).await;
+            return self.ask_for_row(Request::Normalize { call, values }, owner).await;
         }
         if key.parts.iter().all(|part| part.collation.is_none()) {
             return Ok(values);
@@ -163,22 +163,21 @@ impl<'a> Writer<'a> {
     ) -> Outcome<&'a [Row<'a>]> {
         match self.try_find(owner, table, lookup, values).await? {
             Ok(rows) => Ok(rows),
-            Err(reason) => self.look_up(("find", reason), owner, &[to_value(lookup.call)], &[values]).await,
+            Err(reason) => self.look_up(Request::Find { call: lookup.call, values }, owner, reason).await,
         }
     }
 
     /// Has Python find rows, and returns them.
     pub(super) async fn look_up(
         &mut self,
-        request: (&'static str, Declined),
+        request: Request<'_>,
         owner: &Table,
-        values: &[Value<'_>],
-        rows: &[&[Value<'_>]],
+        reason: Declined,
     ) -> Outcome<&'a [Row<'a>]> {
-        let found = self.ask(request, owner, values, rows).await?;
+        let found = self.ask(request, owner, reason).await?;
         if self.is_cascading && !self.progress.asks_for_children {
             self.progress.asks_for_children =
-                self.ask_for_value("wants_children", self.table, &[], &[]).await? == Value::Int(1);
+                self.ask_for_value(Request::WantsChildren, self.table).await? == Value::Int(1);
         }
         Ok(found)
     }
@@ -193,7 +192,7 @@ impl<'a> Writer<'a> {
     ) -> Outcome<Attempt<&'a [Row<'a>]>> {
         self.open(table, None).await?;
         while lookup.index.as_ref().is_some_and(|index| !self.try_index_own_rows(owner, index)) {
-            self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
+            self.ask(Request::Pause, self.table, Declined::ManyRows).await?;
         }
         loop {
             (self.state.program, self.state.max_work) = (&owner.keys, usize::MAX);
@@ -211,7 +210,7 @@ impl<'a> Writer<'a> {
 
     /// Has a worker thread read the pages that the last `fetch` has missed.
     async fn wait_for_pages(&mut self) -> Outcome {
-        self.ask((FETCH_PAGES, Declined::PageWait), self.table, &[], &[]).await.map(drop)
+        self.ask(Request::FetchPages, self.table, Declined::PageWait).await.map(drop)
     }
 
     /// Returns true if a key is known to be beyond those of the committed rows, as the keys of a dump are.
@@ -243,9 +242,7 @@ impl<'a> Writer<'a> {
                 Ok(rows) => break rows,
                 Err(Declined::PageWait) => self.wait_for_pages().await?,
                 Err(reason) => {
-                    break self
-                        .look_up(("find_by_key", reason), self.table, &[to_value(identity.id.0)], &[key])
-                        .await?;
+                    break self.look_up(Request::FindByKey { table_id: identity.id, key }, self.table, reason).await?;
                 }
             }
         };
@@ -346,7 +343,7 @@ impl<'a> Writer<'a> {
             self.require_single_row(table, key).await?;
         }
         if self.context.must_spill() {
-            self.ask(("spill", Declined::LargeTransaction), self.table, &[], &[]).await?;
+            self.ask(Request::Spill, self.table, Declined::LargeTransaction).await?;
         }
         // The owner of a gap has a lock on the table too.
         let may_meet_gaps = !self.context.has_whole_table(id)
@@ -363,7 +360,7 @@ impl<'a> Writer<'a> {
         let id = table.identity.id;
         if !self.progress.without_duplicates.contains(&id)
             && (self.is_loaded(table)
-                || self.ask_for_value("require_single_row", table, &[], &[key]).await? == Value::Int(0))
+                || self.ask_for_value(Request::RequireSingleRow { key }, table).await? == Value::Int(0))
         {
             self.progress.without_duplicates.push(id);
         }

@@ -1,8 +1,8 @@
 //! The row writer. It builds rows, enforces all constraints, cascades changes, and adds the rows to the transaction.
 //!
 //! Its functions are asynchronous, so that they can pause anywhere to ask Python: for a wait, a trigger that declines,
-//! the rows of a table that isn't loaded, an unusual value, or a warning or an error. `sql/statements/row_writer/requests.py` has a method for each
-//! request. A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
+//! the rows of a table that isn't loaded, an unusual value, or a warning or an error. `request.rs` lists the requests.
+//! A thread of the core can't ask, so it declines the statement, and the event loop runs it again.
 
 mod cascade;
 mod change;
@@ -16,6 +16,7 @@ pub mod operation;
 mod postgresql;
 mod prediction;
 pub mod progress;
+pub mod request;
 pub mod storage;
 mod values;
 
@@ -32,13 +33,12 @@ use crate::ids::TableId;
 use crate::routine::links::Site;
 use crate::transaction::context::Context;
 use crate::transaction::undo_log::WriteMark;
-use crate::value::{Value, encode_values};
+use crate::value::Value;
 use description::{Event, Plan, Table, Timing};
 use progress::Progress;
+use request::{EncodedRequest, Request};
 
 const ROW_WORK: usize = 150;
-/// The request whose argument is the pages that the operation has missed.
-pub const FETCH_PAGES: &str = "fetch_pages";
 
 /// Why the writer doesn't go on with a row.
 pub enum Stop {
@@ -55,15 +55,6 @@ impl From<Declined> for Stop {
 
 pub type Outcome<T = ()> = Result<T, Stop>;
 
-pub struct Request {
-    pub name: &'static str,
-    /// The table that a cascade has reached, or `None` for the statement's own.
-    pub table: Option<TableId>,
-    /// Encoded values, followed by encoded rows.
-    pub values: Vec<u8>,
-    pub rows: Vec<Vec<u8>>,
-}
-
 pub enum Answer {
     Rows(Vec<Vec<u8>>),
     Table(Arc<Table>),
@@ -73,7 +64,7 @@ pub enum Answer {
 /// Passes a request out of a paused operation, and the answer back in.
 #[derive(Default)]
 pub struct Exchange {
-    pub request: Cell<Option<Request>>,
+    pub request: Cell<Option<EncodedRequest>>,
     pub answer: Cell<Option<Answer>>,
 }
 
@@ -161,60 +152,40 @@ impl<'a> Writer<'a> {
     }
 
     /// Pauses until Python has answered. Without Python, declines for `reason`.
-    async fn exchange(&mut self, reason: Declined, request: impl FnOnce() -> Request) -> Outcome<Answer> {
+    async fn exchange(&mut self, request: Request<'_>, table: Option<TableId>, reason: Declined) -> Outcome<Answer> {
         let exchange = self.exchange.ok_or(reason)?;
-        exchange.request.set(Some(request()));
+        exchange.request.set(Some(request.encode(table)));
         match std::future::poll_fn(|_| exchange.answer.take().map_or(Poll::Pending, Poll::Ready)).await {
             Answer::Skip => Err(Stop::Skipped),
             answer => Ok(answer),
         }
     }
 
-    /// Calls Python's method `name` for a table, and returns the rows of its answer.
-    async fn ask(
-        &mut self,
-        (name, reason): (&'static str, Declined),
-        table: &Table,
-        values: &[Value<'_>],
-        rows: &[&[Value<'_>]],
-    ) -> Outcome<&'a [Row<'a>]> {
+    /// Sends a request about a table to Python, and returns the rows of its answer.
+    async fn ask(&mut self, request: Request<'_>, table: &Table, reason: Declined) -> Outcome<&'a [Row<'a>]> {
         let table = (!std::ptr::eq(table, self.table)).then_some(table.identity.id);
-        let rows = || rows.iter().map(|row| encode_values(row)).collect();
-        let request = || Request { name, table, values: encode_values(values), rows: rows() };
-        let Answer::Rows(rows) = self.exchange(reason, request).await? else { return Err(reason.into()) };
+        let Answer::Rows(rows) = self.exchange(request, table, reason).await? else { return Err(reason.into()) };
         Ok(self.arena.alloc_slice_fill_iter(rows.iter().map(|row| self.decode_copy(row))))
     }
 
-    async fn ask_for_row(
-        &mut self,
-        name: &'static str,
-        table: &Table,
-        values: &[Value<'_>],
-        rows: &[&[Value<'_>]],
-    ) -> Outcome<Row<'a>> {
-        Ok(self.ask((name, Declined::Value), table, values, rows).await?.first().ok_or(Declined::Value)?)
+    async fn ask_for_row(&mut self, request: Request<'_>, table: &Table) -> Outcome<Row<'a>> {
+        Ok(self.ask(request, table, Declined::Value).await?.first().ok_or(Declined::Value)?)
     }
 
-    async fn ask_for_value(
-        &mut self,
-        name: &'static str,
-        table: &Table,
-        values: &[Value<'_>],
-        rows: &[&[Value<'_>]],
-    ) -> Outcome<Value<'a>> {
-        Ok(*self.ask_for_row(name, table, values, rows).await?.first().ok_or(Declined::Value)?)
+    async fn ask_for_value(&mut self, request: Request<'_>, table: &Table) -> Outcome<Value<'a>> {
+        Ok(*self.ask_for_row(request, table).await?.first().ok_or(Declined::Value)?)
     }
 
     /// Has Python report a violated constraint. The operation goes on only under IGNORE, without the row.
-    async fn refuse(&mut self, name: &'static str, table: &Table, values: &[Value<'_>], rows: &[&[Value<'_>]]) -> Stop {
-        self.ask((name, Declined::Constraint), table, values, rows).await.err().unwrap_or(Declined::Constraint.into())
+    async fn refuse(&mut self, request: Request<'_>, table: &Table) -> Stop {
+        self.ask(request, table, Declined::Constraint).await.err().unwrap_or(Declined::Constraint.into())
     }
 
     /// Counts a row's work, and lets other sessions run now and then.
     async fn pace(&mut self) -> Outcome {
         self.state.work += ROW_WORK;
         if self.state.work > MAX_WORK {
-            self.ask(("pause", Declined::ManyRows), self.table, &[], &[]).await?;
+            self.ask(Request::Pause, self.table, Declined::ManyRows).await?;
             self.context.forget_table_locks();
             self.state.work = 0;
         }
@@ -230,13 +201,12 @@ impl<'a> Writer<'a> {
         if !self.has_trigger(timing, event) {
             return Ok(new);
         }
-        let site = Site::Trigger(self.table.identity.id, timing, event);
+        let site = Site::Trigger { table: self.table.identity.id, timing, event };
         match self.context.fire_triggers(&site, (old, new), self.arena, &mut self.state.work) {
             Err(reason) if self.exchange.is_some() || matches!(reason, Declined::Program) => {}
             outcome => return Ok(outcome?),
         }
-        let kind = [to_value(timing as usize), to_value(event as usize)];
-        let rows = self.ask(("fire", Declined::Trigger), self.table, &kind, &[old, new]).await?;
+        let rows = self.ask(Request::Fire { timing, event, old, new }, self.table, Declined::Trigger).await?;
         Ok(rows.first().ok_or(Declined::Trigger)?)
     }
 

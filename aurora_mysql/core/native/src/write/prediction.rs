@@ -3,7 +3,8 @@
 //! A prediction has no effects. It ignores triggers, and has NULL for each value that only Python can compute.
 
 use super::description::{Assignment, Source};
-use super::{Input, Outcome, Writer, to_value};
+use super::request::Request;
+use super::{Input, Outcome, Writer};
 use crate::exec::Row;
 use crate::value::{Value, Values};
 
@@ -38,7 +39,7 @@ impl<'a> Writer<'a> {
                 &Source::Input(at) => input.values.get(at).copied(),
                 &Source::Literal(at) => literals.values.get(at).copied(),
                 &Source::Constant(at) => Values(&plan.constants).nth(at),
-                Source::OneOf(..) => None,
+                Source::OneOf { .. } => None,
                 Source::Default => Values(&table.initial).nth(position),
                 Source::Computed(expr) => self.evaluate(expr, &plan.programs, literals.values, row)?,
             };
@@ -59,7 +60,7 @@ impl<'a> Writer<'a> {
         let (table, value) = (self.table, value.unwrap_or(Value::Null));
         match self.convert(table, position, value, false)? {
             None if table.columns[position].is_indexed => {
-                self.ask_for_value("predict_stored", table, &[to_value(position), value], &[]).await
+                self.ask_for_value(Request::PredictStored { position, value }, table).await
             }
             stored => Ok(stored.unwrap_or(Value::Null)),
         }

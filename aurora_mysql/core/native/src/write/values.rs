@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use super::description::{Assignment, DefaultValue, Event, Expr, Source, Table, Timing};
 use super::ids::read_id;
-use super::{Input, Mark, Outcome, Writer, to_value};
+use super::request::Request;
+use super::{Input, Mark, Outcome, Writer};
 use crate::context::{Attempt, Declined};
 use crate::exec::Row;
 use crate::exec::machine::{Execution, Program, State, read_clock};
@@ -20,9 +21,11 @@ impl<'a> Input<'a> {
     #[inline]
     pub(super) fn choose<'b>(&self, assignment: &'b Assignment) -> &'b Assignment {
         match &assignment.source {
-            Source::OneOf(at, options) => {
-                self.values.get(*at).and_then(|&number| options.get(read_id(number) as usize)).unwrap_or(assignment)
-            }
+            Source::OneOf { selector, options } => self
+                .values
+                .get(*selector)
+                .and_then(|&number| options.get(read_id(number) as usize))
+                .unwrap_or(assignment),
             _ => assignment,
         }
     }
@@ -103,7 +106,7 @@ impl<'a> Writer<'a> {
                     self.assign_default(position, row, event).await?;
                     (None, false)
                 }
-                Source::OneOf(..) => return Err(Declined::Value.into()),
+                Source::OneOf { .. } => return Err(Declined::Value.into()),
                 &Source::Literal(at) => (literals.get_plain(at), false),
                 &Source::Constant(at) => (Values(&plan.constants).nth(at), false),
                 Source::Computed(expr) => (self.evaluate(expr, &plan.programs, literals.values, row)?, expr.is_json),
@@ -112,10 +115,10 @@ impl<'a> Writer<'a> {
                 Some(stored) => stored,
                 None if is_default(source, input) => row[position],
                 None => {
-                    let place = [call as u64, input.number as u64, position as u64, self.progress.rows].map(to_value);
+                    let request = Request::Store { call, at: input.number, position, number: self.progress.rows, row };
                     // The class of a computed value may have a meaning that the core doesn't see.
                     let value = value.filter(|it| !matches!((source, it), (Source::Computed(_), Value::Text(_))));
-                    self.store_unusual(position, value, &place, row).await?
+                    self.store_unusual(position, value, request).await?
                 }
             };
             let is_numbered = event == Event::Insert && table.auto_increment.is_some_and(|(at, _)| at == position);
@@ -131,8 +134,7 @@ impl<'a> Writer<'a> {
         &mut self,
         position: usize,
         value: Option<Value<'a>>,
-        place: &[Value<'_>],
-        row: &[Value<'a>],
+        request: Request<'_>,
     ) -> Outcome<Value<'a>> {
         if let Some(value) = value {
             let storage = &self.table.columns[position].storage;
@@ -145,7 +147,7 @@ impl<'a> Writer<'a> {
                 return Ok(self.state.decode(self.arena.alloc_slice_copy(stored))[0]);
             }
         }
-        let &[stored, is_reusable, drops_notes] = self.ask_for_row("store", self.table, place, &[row]).await? else {
+        let &[stored, is_reusable, drops_notes] = self.ask_for_row(request, self.table).await? else {
             return Err(Declined::Value.into());
         };
         self.progress.drops_notes = drops_notes == Value::Int(1);
@@ -156,7 +158,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) async fn replace_null(&mut self, position: usize) -> Outcome<Value<'a>> {
-        let rows = self.ask(("replace_null", Declined::Constraint), self.table, &[to_value(position)], &[]).await?;
+        let rows = self.ask(Request::ReplaceNull { position }, self.table, Declined::Constraint).await?;
         Ok(rows[0][0])
     }
 
@@ -180,8 +182,7 @@ impl<'a> Writer<'a> {
     }
 
     pub(super) async fn ask_for_default(&mut self, position: usize, row: &[Value<'a>]) -> Outcome<Value<'a>> {
-        let place = [to_value(position), to_value(self.progress.rows)];
-        self.ask_for_value("store_default", self.table, &place, &[row]).await
+        self.ask_for_value(Request::StoreDefault { position, number: self.progress.rows, row }, self.table).await
     }
 
     fn is_auto_increment(&self, position: usize) -> bool {
@@ -191,7 +192,7 @@ impl<'a> Writer<'a> {
     /// Refuses or replaces the NULLs in NOT NULL columns, once the row is complete.
     pub(super) async fn enforce_not_null(&mut self, row: &mut [Value<'a>]) -> Outcome {
         if (0..self.table.columns.len()).any(|at| is_forbidden_null(self.table, at, row)) {
-            let rows = self.ask(("enforce_not_null", Declined::Constraint), self.table, &[], &[row]).await?;
+            let rows = self.ask(Request::EnforceNotNull { row }, self.table, Declined::Constraint).await?;
             row.copy_from_slice(rows[0]);
         }
         Ok(())
@@ -205,8 +206,9 @@ impl<'a> Writer<'a> {
             row[position] = match value.filter(|value| allows_nulls || column.is_nullable || !value.is_null()) {
                 Some(value) => value,
                 None => {
-                    let place = [position as u64, self.progress.rows, allows_nulls.into()].map(to_value);
-                    self.ask_for_value("store_generated", table, &place, &[row]).await?
+                    let number = self.progress.rows;
+                    let request = Request::StoreGenerated { position, number, allows_null: allows_nulls, row };
+                    self.ask_for_value(request, table).await?
                 }
             };
         }
@@ -237,7 +239,7 @@ impl<'a> Writer<'a> {
                 value => value == Some(Value::Null) && check.accepts_null,
             };
             if !passes {
-                self.ask(("check", Declined::Constraint), table, &[to_value(number)], &[row]).await?;
+                self.ask(Request::Check { number, row }, table, Declined::Constraint).await?;
             }
         }
         Ok(())

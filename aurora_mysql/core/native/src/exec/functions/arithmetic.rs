@@ -22,14 +22,20 @@ pub enum Operator {
     Subtract(Signedness),
     Multiply(Signedness),
     /// An exact quotient gets this scale.
-    Divide(u32, Rounding),
+    Divide {
+        scale: u32,
+        rounding: Rounding,
+    },
     IntegerDivide(Signedness),
     Modulo,
     Negate,
     Abs(Signedness),
     Sign,
     /// Rounds to the number of decimals in the second argument.
-    Round(Rounding, Signedness),
+    Round {
+        rounding: Rounding,
+        signedness: Signedness,
+    },
     BitAnd,
     BitOr,
     BitXor,
@@ -68,7 +74,7 @@ pub fn call<'a>(operator: Operator, arguments: &[Value<'a>], arena: &'a Bump) ->
             let scale = left.scale.max(right.scale);
             check_range(left.rescale(scale)?.units.checked_div(right.rescale(scale)?.units)?, range)
         }
-        (Round(rounding, range), &[Int(number), Int(decimals)]) => {
+        (Round { rounding, signedness: range }, &[Int(number), Int(decimals)]) => {
             check_range(round_exact(Decimal { units: number, scale: 0 }, decimals, rounding)?.units, range)
         }
         (_, [Float(_), ..]) => calculate_doubles(operator, arguments).filter(|result| result.is_finite()).map(Float),
@@ -82,11 +88,11 @@ fn calculate_doubles(operator: Operator, arguments: &[Value]) -> Option<f64> {
         (Add(_), &[Float(left), Float(right)]) => left + right,
         (Subtract(_), &[Float(left), Float(right)]) => left - right,
         (Multiply(_), &[Float(left), Float(right)]) => left * right,
-        (Divide(..), &[Float(left), Float(right)]) => left / right,
+        (Divide { .. }, &[Float(left), Float(right)]) => left / right,
         (Modulo, &[Float(left), Float(right)]) => left % right,
         (Negate, &[Float(number)]) => -number,
         (Abs(_), &[Float(number)]) => number.abs(),
-        (Round(rounding, _), &[Float(number), Int(decimals @ -22..=22)]) => {
+        (Round { rounding, .. }, &[Float(number), Int(decimals @ -22..=22)]) => {
             let round = match rounding {
                 Rounding::Nearest => f64::round_ties_even,
                 Rounding::Truncate => f64::trunc,
@@ -107,11 +113,11 @@ fn calculate_decimals(operator: Operator, arguments: &[Value]) -> Option<Decimal
         Add(_) => left.add(right),
         Subtract(_) => left.add(right.negate()?),
         Multiply(_) => left.multiply(right),
-        Divide(scale, rounding) => left.divide(right, scale, rounding),
+        Divide { scale, rounding } => left.divide(right, scale, rounding),
         Modulo => left.remainder(right),
         Abs(_) if left.units >= 0 => Some(left),
         Negate | Abs(_) => left.negate(),
-        Round(rounding, _) => round_exact(left, right.units, rounding),
+        Round { rounding, .. } => round_exact(left, right.units, rounding),
         _ => None,
     }
 }

@@ -23,7 +23,10 @@ pub enum Conversion {
     /// A text that is compared with an exact number: exactly if it is an integer or a short decimal.
     Number,
     /// Rounds to a scale, within a precision.
-    Decimal(u32, u32),
+    Decimal {
+        precision: u32,
+        scale: u32,
+    },
     Double,
     Float,
     /// A time gets this many fractional digits.
@@ -37,7 +40,10 @@ pub enum Conversion {
     Datetime,
     Time,
     /// Keeps this many fractional digits of a datetime or a time.
-    Fraction(u32, Rounding),
+    Fraction {
+        digits: u32,
+        rounding: Rounding,
+    },
     /// The digits of a date or a time as a number, with this many fractional ones.
     Digits(u32),
     /// The position of the first argument among the others, from 1. It is 0 for the empty text of an invalid member.
@@ -68,7 +74,7 @@ pub fn call<'a>(conversion: Conversion, arguments: &[Value<'a>], environment: &E
             Decimal { units, scale: 0 } if i64::try_from(units).is_ok() => Int(units),
             number => number.to_value(arena).filter(|_| text.len() <= EXACT_DIGITS)?,
         },
-        (To::Decimal(precision, scale), _) => {
+        (To::Decimal { precision, scale }, _) => {
             let number = Decimal::from_number(value)?.round(scale, Rounding::Nearest)?;
             let fits = 10u128.checked_pow(precision).is_none_or(|limit| number.units.unsigned_abs() < limit);
             number.to_value(arena).filter(|_| fits)?
@@ -91,8 +97,10 @@ pub fn call<'a>(conversion: Conversion, arguments: &[Value<'a>], environment: &E
         (To::Datetime, _) => DateTime(to_microseconds(value)?),
         (To::Time, Text(text)) => Time(parse_time(text).filter(|_| !text.is_empty())?),
         (To::Time, _) => Time(to_microseconds(value)?.rem_euclid(DAY_US)),
-        (To::Fraction(digits, rounding), Time(time_us @ 0..DAY_US)) => Time(round_fraction(time_us, digits, rounding)),
-        (To::Fraction(digits, rounding), DateTime(_)) => {
+        (To::Fraction { digits, rounding }, Time(time_us @ 0..DAY_US)) => {
+            Time(round_fraction(time_us, digits, rounding))
+        }
+        (To::Fraction { digits, rounding }, DateTime(_)) => {
             DateTime(to_microseconds(DateTime(round_fraction(to_microseconds(value)?, digits, rounding)))?)
         }
         (To::Digits(digits), _) => {

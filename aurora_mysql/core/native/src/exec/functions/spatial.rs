@@ -19,9 +19,18 @@ pub enum Function {
     Point,
     /// Reads a point or a polygon on the plane or in WGS 84.
     FromText,
-    /// Tests two geometries with one SRID, and says whether that is geographic.
-    RelateBoxes(Relation, u32, bool),
-    Relate(Relation, u32, bool),
+    /// Tests the bounding boxes of two geometries with this SRID.
+    RelateBoxes {
+        relation: Relation,
+        srid: u32,
+        is_geographic: bool,
+    },
+    /// Tests two geometries with this SRID.
+    Relate {
+        relation: Relation,
+        srid: u32,
+        is_geographic: bool,
+    },
 }
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
@@ -47,13 +56,14 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
             read_text(str::from_utf8(text).ok()?, srid as u32)?
         }
         (
-            Function::RelateBoxes(relation, srid, is_geographic) | Function::Relate(relation, srid, is_geographic),
+            Function::RelateBoxes { relation, srid, is_geographic }
+            | Function::Relate { relation, srid, is_geographic },
             &[Bytes(first), Bytes(second)],
         ) => {
             let is_reversed = matches!(relation, Relation::Within | Relation::CoveredBy);
             let [outer, inner] = if is_reversed { [second, first] } else { [first, second] };
             let (outer, inner) = (Shape::read(outer, srid, is_geographic)?, Shape::read(inner, srid, is_geographic)?);
-            let relate = if let Function::Relate(..) = function { relate_shapes } else { relate_boxes };
+            let relate = if let Function::Relate { .. } = function { relate_shapes } else { relate_boxes };
             return Some(Int(relate(relation, &outer, &inner)?.into()));
         }
         _ => return None,

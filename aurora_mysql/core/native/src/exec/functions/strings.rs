@@ -26,7 +26,10 @@ pub enum Function {
     Repeat,
     Replace,
     /// Removes the second argument from the start, and from the end.
-    Trim(bool, bool),
+    Trim {
+        leading: bool,
+        trailing: bool,
+    },
     Lpad,
     Rpad,
     /// These three ignore the case of letters if their flag is set, and then accept only ASCII.
@@ -91,12 +94,12 @@ pub fn call<'a>(function: Function, arguments: &[Value<'a>], environment: &Envir
         (Repeat, &[Text(text), Int(count)]) if fits(text.len(), clamp(count)) => {
             environment.make_text(text.repeat(clamp(count)))?
         }
-        (Replace, &[text, Text([]), _]) | (Trim(..), &[text, Text([])]) => text,
+        (Replace, &[text, Text([]), _]) | (Trim { .. }, &[text, Text([])]) => text,
         (Replace, &[Text(text), Text(old), Text(new)]) => {
             let (text, old, new) = (as_str(text)?, as_str(old)?, as_str(new)?);
             environment.make_text(fits(new.len(), text.matches(old).count()).then(|| text.replace(old, new))?)?
         }
-        (Trim(leading, trailing), &[Text(text), Text(removed)]) => {
+        (Trim { leading, trailing }, &[Text(text), Text(removed)]) => {
             let (text, removed) = (as_str(text)?, as_str(removed)?);
             let text = if leading { text.trim_start_matches(removed) } else { text };
             Text(if trailing { text.trim_end_matches(removed) } else { text }.as_bytes())
