@@ -778,7 +778,7 @@ class Execution:
     def found_rows(self) -> int: ...
 
 class Plan:
-    """Holds a statement that the core can run by itself. `native/src/session/command.rs` defines the JSON document."""
+    """Holds a statement that the core can run by itself. `native/src/command/mysql.rs` defines the JSON document."""
 
     def __init__(
         self,
@@ -791,7 +791,7 @@ class Plan:
 
 @final
 class ControlFlow:
-    """Holds the instructions of a stored program. `native/src/routine/code.rs` defines the JSON document."""
+    """Holds the instructions of a stored program. `native/src/command/routine/code.rs` defines the JSON document."""
 
     def __init__(self, json: str) -> None: ...
 

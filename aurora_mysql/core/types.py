@@ -265,7 +265,7 @@ class Departure(NamedTuple):
 class ProgramOptions(NamedTuple):
     """The session state that the steps of a stored program depend on."""
 
-    #: The number of a case of `ReadLocks` in `native/src/routine/step.rs`.
+    #: The number of a case of `ReadLocks` in `native/src/transaction/programs.rs`.
     read_locks: int
     counts_found_rows: bool
     checks_foreign_keys: bool

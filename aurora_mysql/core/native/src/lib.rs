@@ -1,44 +1,41 @@
 //! The native core of aurora-mysql, which Python imports as `aurora_mysql.core._native`.
 //!
 //! Only the `python` module calls the interpreter. Everything else can run on any thread without the GIL.
+//!
+//! Each group of modules below is a layer, and a module imports only from the layers that precede its own.
+//! `tests/unit/core/test_crate_layers.py` enforces that.
 
-mod allocator;
-mod binlog;
-mod bloom;
+mod base;
 mod collation;
-mod columns;
+
+mod spill;
+mod values;
+
+mod binlog;
 mod context;
-mod error;
+mod inverted;
+mod locks;
+
+mod store;
+mod wire;
+
+mod postgresql;
+mod quarantine;
+mod result;
+mod text_rows;
+mod transaction;
+
 mod exec;
 mod folding;
+mod redo;
+mod routing;
+
+mod write;
+
+mod command;
+
+mod session;
+
 #[cfg(test)]
 mod fuzz;
-mod geometry;
-mod ids;
-mod inline_key;
-mod inverted;
-mod journal;
-mod key;
-mod literal_kinds;
-mod literals;
-mod locks;
-mod msgpack;
-mod packet;
-mod panics;
-mod postgresql;
 mod python;
-mod quarantine;
-mod redo;
-mod result;
-mod routine;
-mod routing;
-mod rows;
-mod session;
-mod socket;
-mod spill;
-mod store;
-mod text_rows;
-mod tls;
-mod transaction;
-mod value;
-mod write;

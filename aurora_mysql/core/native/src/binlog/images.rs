@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 
 use super::{Conversion, Failure};
-use crate::columns::scale_digits;
-use crate::value::{DAY_US, Value, Values, is_calendar_day, split_day};
+use crate::values::columns::scale_digits;
+use crate::values::{DAY_US, Value, Values, is_calendar_day, split_day};
 
 const SECOND_US: i64 = 1_000_000;
 const BASE_YEAR: i128 = 1900;

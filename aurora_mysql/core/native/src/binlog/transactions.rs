@@ -10,9 +10,8 @@ use super::events::{DELETE_ROWS, Event, INCIDENT, TABLE_MAP, UPDATE_ROWS, WRITE_
 use super::images::{Column, append_image};
 use super::released_keys::ReleasedKeys;
 use super::{Conversion, Failure};
-use crate::key;
-use crate::rows::RowSet;
-use crate::value::{Value, Values, encode_values};
+use crate::values::rows::RowSet;
+use crate::values::{Value, Values, encode_values, key};
 
 /// A rows event ends with the first row beyond this size.
 const ROWS_EVENT_BYTES: usize = 32 << 10;

@@ -8,16 +8,16 @@ use bumpalo::collections::Vec as ArenaVec;
 use super::machine::{Execution, State};
 use super::plan::Index;
 use super::ranges::encode_key;
-use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, SEARCH_WORK};
-use crate::context::{Attempt, Declined, TableSnapshot, require};
-use crate::key;
+use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, SEARCH_WORK};
+use crate::context::{Attempt, Declined, require};
+use crate::store::TableSnapshot;
 use crate::store::page_waits::fetch_by_repeating;
 use crate::store::reader::{Content, Entry, Read, Reader, Stop};
-use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, MAX_RESULT_BYTES, Scan, ScanCost};
 use crate::transaction::context::Context;
 use crate::transaction::table_writes::{Search, TableWrites};
-use crate::value::{Value, Values};
+use crate::values::key::{self, MAX_SORT_KEY_BYTES};
+use crate::values::{Row, Value, Values};
 
 const OWN_ROWS_PER_STEP: usize = 256;
 /// Flushes wait while a worker thread reads ahead, so it stops after this many rows.
@@ -163,8 +163,8 @@ impl ScanCost {
 
 impl State<'_> {
     /// Returns what the store has found, or declines. After an error, the event loop repeats the read and replaces the store.
-    pub fn require_found<T>(&mut self, outcome: crate::error::Result<Option<T>>) -> Attempt<T> {
-        require(!matches!(outcome, Err(crate::error::Error::Uncached)), Declined::PageWait)?;
+    pub fn require_found<T>(&mut self, outcome: crate::base::error::Result<Option<T>>) -> Attempt<T> {
+        require(!matches!(outcome, Err(crate::base::error::Error::Uncached)), Declined::PageWait)?;
         outcome.map_err(|error| self.failure = Some(error)).ok().flatten().ok_or(Declined::NotInRowStore)
     }
 }

@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 
 use foldhash::HashMap;
 
+use super::BYTES_PER_WORK;
 use super::compare::{ascending, compare, encode_key, sort};
 use super::grouping::Accumulator;
 use super::machine::{Cursor, State};
 use super::plan::{BufferId, CursorId, Register};
-use super::{BYTES_PER_WORK, Row};
 use crate::context::{Attempt, Declined, require};
-use crate::value::Value;
+use crate::values::{Row, Value};
 
 /// The work of encoding a key, and of hashing or sorting it.
 pub const KEY_WORK: usize = 10;

@@ -9,16 +9,17 @@ use super::machine::Execution;
 use super::plan::{Index, InvertedScan, Search, Terms};
 use super::ranges::encode_key;
 use super::{ROW_WORK, SEARCH_WORK};
-use crate::context::{Attempt, Declined, TableSnapshot, require};
-use crate::geometry::read_srid;
+use crate::context::{Attempt, Declined, require};
 use crate::inverted::cells::{self, GridBox};
 use crate::inverted::{ANY_TERM, elements, encode_text};
-use crate::key::AFTER_PREFIX;
+use crate::store::TableSnapshot;
 use crate::store::record::split_entry;
 use crate::store::scan::{KeyRange, Scan};
 use crate::transaction::context::Context;
 use crate::transaction::table_writes::Search as OwnSearch;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::geometry::read_srid;
+use crate::values::key::AFTER_PREFIX;
 
 pub const PAGE_ENTRIES: usize = 4096;
 /// Of several required elements, a search reads the one with the fewest entries. It counts up to this many.

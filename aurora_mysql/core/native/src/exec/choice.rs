@@ -8,9 +8,9 @@ use serde::Deserialize;
 use super::estimates::{FIRST_PROBE_ENTRIES, MAX_PROBE_ENTRIES, PROBE_GROWTH, UNUSABLE};
 use super::machine::Execution;
 use super::plan::{BufferId, CursorId, Instruction, Label, Register, Search};
+use crate::base::ids::TableId;
 use crate::context::{Attempt, Declined};
-use crate::ids::TableId;
-use crate::value::Value;
+use crate::values::Value;
 
 /// A candidate is first reviewed when it has exceeded its estimate by this factor and this number of reads.
 const TOLERATED_FACTOR: f64 = 2.0;
@@ -64,7 +64,7 @@ enum Read {
     Probe(usize),
     /// The first `parts` columns of an index get values from other tables.
     Key {
-        index: usize,
+        index_number: usize,
         parts: usize,
     },
     Rows(usize),
@@ -291,7 +291,7 @@ impl<'a> Execution<'a, '_> {
                 let count = match *read {
                     Read::Probe(_) if is_unbounded => size,
                     Read::Probe(number) => counts.entries[number],
-                    Read::Key { index, parts } => {
+                    Read::Key { index_number: index, parts } => {
                         let snapshot = snapshot.as_ref().ok_or(Declined::NotInRowStore)?;
                         let rows = snapshot.store.estimate_rows_per_key(&snapshot.table, index, parts);
                         self.state.require_found(rows.map(Some))?

@@ -4,13 +4,12 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use bumpalo::Bump;
 
-use super::Row;
 use super::buffer::Buffer;
 use super::grouping::Accumulator;
 use super::machine::{Cursor, Program, State};
 use super::plan::{Instruction, Search};
 use crate::context::{Attempt, Declined, require};
-use crate::value::Value;
+use crate::values::{Row, Value};
 
 /// The limits on the rows and keys that one execution keeps, and all together. DuckDB can spill larger ones to disk.
 const MAX_KEPT_BYTES: usize = 32 << 20;

@@ -2,11 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::Row;
-use super::decimal::to_double;
 use super::plan::Comparison;
-use crate::key;
-use crate::value::{DAY_US, Value};
+use crate::values::decimal::to_double;
+use crate::values::{DAY_US, Row, Value, key};
 
 /// Returns the order of two values, of which NULL is the least, or `None` if their types can't be compared.
 #[inline]

@@ -242,7 +242,7 @@ impl State<'_> {
     /// Estimates DuckDB's work for the query, without that for its result rows.
     fn estimate_duckdb_work(&mut self, row_work: f64) -> Attempt<f64> {
         let sizes = self.snapshots.iter().flatten().map(|snapshot| snapshot.store.estimate_rows(&snapshot.table));
-        let table_rows = sizes.sum::<crate::error::Result<usize>>();
+        let table_rows = sizes.sum::<crate::base::error::Result<usize>>();
         let table_rows = self.require_found(table_rows.map(Some))? as f64;
         let scan_work = table_rows * DUCKDB_WORK_PER_TABLE_ROW;
         let evaluation_work = table_rows.min(ROW_GROUP_ROWS) * row_work.min(MAX_COMPARABLE_ROW_WORK) / DUCKDB_SPEEDUP;

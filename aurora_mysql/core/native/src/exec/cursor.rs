@@ -7,11 +7,12 @@ use super::candidates::Step;
 use super::machine::{Cursor, Execution};
 use super::page::{Page, Progress};
 use super::plan::{CursorId, Index, Search};
-use crate::context::{Attempt, Declined, TableSnapshot};
-use crate::key::{AFTER_PREFIX, take_prefix};
+use crate::context::{Attempt, Declined};
+use crate::store::TableSnapshot;
 use crate::store::reader::Stop;
 use crate::store::scan::KeyRange;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::key::{AFTER_PREFIX, take_prefix};
 
 const MAX_PAGE_ROWS: usize = 256;
 /// If the wanted rows were not enough, each further page is this much larger.
@@ -61,7 +62,7 @@ impl<'a> TableCursor<'a> {
     }
 
     /// Estimates the entries that follow the current page. The count may stop at `limit`.
-    pub fn count_unread(&self, limit: usize) -> crate::error::Result<usize> {
+    pub fn count_unread(&self, limit: usize) -> crate::base::error::Result<usize> {
         let Some((search, unread)) = &self.rest else { return Ok(0) };
         let Unread { snapshot: TableSnapshot { store, table, .. }, ranges, later, .. } = &**unread;
         let (stride, mut count) = ((ranges.len() + later.len()).div_ceil(MAX_COUNTED_RANGES).max(1), 0);

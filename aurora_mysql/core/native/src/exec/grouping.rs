@@ -7,12 +7,12 @@ use bumpalo::Bump;
 use super::buffer::KEY_WORK;
 use super::compaction::{copy_value, measure_key};
 use super::compare::{ascending, compare, encode_key};
-use super::decimal::Decimal;
 use super::machine::State;
 use super::plan::{Aggregate, AggregateFunction, BufferId, Register};
 use super::{BYTES_PER_WORK, MAX_WORK};
 use crate::context::{Attempt, Declined};
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::decimal::Decimal;
 
 #[derive(Clone, Default)]
 enum Total<'a> {

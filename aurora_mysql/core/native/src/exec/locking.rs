@@ -5,22 +5,21 @@
 
 use std::sync::Arc;
 
-use super::Row;
 use super::access::StoredRow;
 use super::candidates::{CandidateCursor, Probe, Step};
 use super::machine::{Cursor, Execution};
 use super::plan::{CursorId, IndexScan, KeyPart, Locking, OnConflict, Search};
-use crate::context::{Attempt, Declined, TableSnapshot, require};
-use crate::ids::{Lsn, TableId};
+use crate::base::ids::{Lsn, TableId};
+use crate::context::{Attempt, Declined, require};
 use crate::inverted::ANY_TERM;
-use crate::key::{self, AFTER_PREFIX, OrderedIndex};
 use crate::locks::gaps;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
-use crate::store::record::MAX_SORT_KEY_BYTES;
+use crate::store::TableSnapshot;
 use crate::store::scan::KeyRange;
 use crate::transaction::context::{Context, Grant};
-use crate::value::{Value, Values};
+use crate::values::key::{self, AFTER_PREFIX, MAX_SORT_KEY_BYTES, OrderedIndex};
+use crate::values::{Row, Value, Values};
 
 const FIRST_PAGE_ROWS: usize = 64;
 const MAX_PAGE_ROWS: usize = 1024;

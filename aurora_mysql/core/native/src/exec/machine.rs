@@ -15,14 +15,14 @@ use super::functions::Environment;
 use super::locking::{LockingCursor, PausedUnion, SuppliedRows};
 use super::plan::{BufferId, CallId, CollationId, CursorId, Instruction, Label, RESULT, Register, Search, Test};
 pub use super::program::{Program, PureFunction};
-use super::text_search;
-use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, Row, compare, temporal};
-use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
-use crate::error::Error;
-use crate::ids::TableId;
-use crate::panics::{contain, inject};
+use super::{BYTES_PER_WORK, MAX_WORK, ROW_WORK, compare, text_search};
+use crate::base::error::Error;
+use crate::base::ids::TableId;
+use crate::context::panics::{contain, inject};
+use crate::context::{Attempt, Declined, SessionFlags, require};
+use crate::store::TableSnapshot;
 use crate::transaction::context::Context;
-use crate::value::{Value, Values, encode_values};
+use crate::values::{Row, Value, Values, encode_values, temporal};
 
 /// Text outside ASCII takes about this many units of work per byte to weigh.
 const COLLATION_WORK_PER_BYTE: usize = 2;

@@ -11,7 +11,6 @@ pub mod compaction;
 mod compare;
 pub mod cost;
 mod cursor;
-pub mod decimal;
 pub mod estimates;
 pub mod functions;
 mod grouping;
@@ -22,18 +21,13 @@ mod page;
 pub mod plan;
 mod program;
 pub mod ranges;
-pub mod temporal;
 mod text_search;
 mod window;
 
 pub use access::StoredRow;
-
-use crate::value::Value;
 
 /// The most work that a statement does at once while other sessions wait. A unit is one instruction, or roughly 10 ns.
 pub const MAX_WORK: usize = 400_000;
 const ROW_WORK: usize = 20;
 const SEARCH_WORK: usize = 70;
 pub const BYTES_PER_WORK: usize = 16;
-
-pub type Row<'a> = &'a [Value<'a>];

@@ -3,14 +3,13 @@
 use bumpalo::Bump;
 use serde::Deserialize;
 
-use super::Row;
-use super::decimal::Decimal;
-use super::temporal::to_microseconds;
 use crate::collation::has_only_bytes_up_to;
 use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, require};
-use crate::packet::finish_packet;
 use crate::result::{Column, PacketWriter, Type};
-use crate::value::{DAY_US, Value};
+use crate::values::decimal::Decimal;
+use crate::values::temporal::to_microseconds;
+use crate::values::{DAY_US, Row, Value};
+use crate::wire::packet::finish_packet;
 
 #[derive(Deserialize)]
 pub struct Output {

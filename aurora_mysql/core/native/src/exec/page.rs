@@ -8,11 +8,10 @@ use bumpalo::collections::Vec as ArenaVec;
 use super::access::{IndexView, StoredRow};
 use super::machine::State;
 use super::plan::{ColumnSource, Index, Needed, Reading, Search};
-use crate::key::{self, AFTER_PREFIX};
 use crate::store::reader::{Entry, Read, Stop};
-use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::{KeyRange, MAX_RESULT_BYTES};
-use crate::value::{Value, Values};
+use crate::values::key::{self, AFTER_PREFIX, MAX_SORT_KEY_BYTES};
+use crate::values::{Value, Values};
 
 const MAX_PAGE_BYTES: usize = 64 << 10;
 const MAX_PAGE_ENTRIES: usize = 4096;

@@ -7,10 +7,10 @@ use serde::Deserialize;
 
 use super::choice::Choice;
 use super::functions::Function;
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::inverted::text_query::Mode as TextMode;
 use crate::locks::mode::Mode;
-use crate::value::Kind;
+use crate::values::Kind;
 
 pub type Register = usize;
 /// An index into `Code::labels`.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use super::MAX_WORK;
-use super::functions::Zone;
 use super::plan::{Code, Instruction, KeyPart};
 use crate::collation::Collation;
-use crate::key::{OrderedColumn, OrderedIndex};
+use crate::values::key::{OrderedColumn, OrderedIndex};
+use crate::values::zone::Zone;
 
 /// Giving up after this much work is an overrun. The estimates miss some, for example in locking searches and recursion.
 const OVERRUN_WORK: usize = MAX_WORK / 4;

@@ -1,16 +1,15 @@
 //! Turns the values of a search into ranges of an index's keys.
 
-use super::decimal::{Decimal, Rounding, to_double};
+use super::ROW_WORK;
 use super::machine::State;
 use super::plan::{Choices, Index, IndexScan, KeyPart, Range, Register};
-use super::{ROW_WORK, Row};
 use crate::collation::trim_spaces;
 use crate::context::{Attempt, Declined};
-use crate::key::{self, AFTER_PREFIX};
 use crate::store::Table;
-use crate::store::record::MAX_SORT_KEY_BYTES;
 use crate::store::scan::KeyRange;
-use crate::value::{Kind, Value};
+use crate::values::decimal::{Decimal, Rounding, to_double};
+use crate::values::key::{self, AFTER_PREFIX, MAX_SORT_KEY_BYTES};
+use crate::values::{Kind, Row, Value};
 
 /// Above this, several integers are equal to one double.
 const MAX_EXACT_DOUBLE: f64 = (1u64 << f64::MANTISSA_DIGITS) as f64;

@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
+use super::ROW_WORK;
 use super::candidates::{CandidateCursor, PAGE_ENTRIES, Probe, Step};
 use super::machine::Execution;
 use super::plan::Index;
-use super::{ROW_WORK, Row};
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined};
 use crate::inverted::relevance::Statistics;
 use crate::inverted::text_query::{Mode, Query, TermId};
 use crate::inverted::words::Tokenizer;
 use crate::inverted::{Splitter, encode_text};
-use crate::key::STRING_END;
-use crate::panics::contain;
-use crate::value::Value;
+use crate::values::key::STRING_END;
+use crate::values::{Row, Value};
 
 /// Splitting text takes about this many bytes per unit of work.
 const TEXT_BYTES_PER_WORK: usize = 2;

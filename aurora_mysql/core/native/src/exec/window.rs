@@ -2,13 +2,12 @@
 
 use std::ops::Range;
 
-use super::Row;
 use super::compare::{ascending, compare};
 use super::grouping::Accumulator;
 use super::machine::State;
 use super::plan::{BufferId, FrameBound, Window, WindowFunction};
 use crate::context::{Attempt, Declined};
-use crate::value::Value;
+use crate::values::{Row, Value};
 
 const WINDOW_WORK: usize = 10;
 

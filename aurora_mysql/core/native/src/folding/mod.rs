@@ -8,10 +8,11 @@ mod runs;
 
 use bumpalo::Bump;
 
-use crate::literals::{Query, is_end, skip_comments, split_while};
 use crate::text_rows::values_list::{self, Options, ValuesList};
 use crate::transaction::MAX_ENDED_ROWS;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::text::split_while;
+use crate::wire::literals::{Query, is_end, skip_comments};
 use runs::{Run, RunKind};
 
 /// Separates the parts of a key. It occurs in no key of a `Query`.

@@ -5,9 +5,9 @@
 use bumpalo::Bump;
 
 use super::{Folder, SEPARATOR, is_one_of};
-use crate::literal_kinds::measure;
-use crate::literals::Query;
-use crate::value::Value;
+use crate::values::Value;
+use crate::wire::literal_kinds::measure;
+use crate::wire::literals::Query;
 
 const MAX_FORMS: usize = 32;
 const MAX_UNIT_TOKENS: usize = 200;

@@ -3,6 +3,7 @@
 //! For a longer one, AURORA_MYSQL_FUZZ_SCALE multiplies the number of inputs, and AURORA_MYSQL_FUZZ_SEED changes them.
 
 mod packets;
+mod postgresql;
 mod text_rows;
 mod values;
 

@@ -3,14 +3,14 @@
 use bumpalo::Bump;
 
 use super::run;
-use crate::literals::{KIND_MARK, Query};
 use crate::postgresql::{literals, messages};
 use crate::routing::link::{self, Report, Request};
 use crate::routing::{commands, state};
-use crate::session::protocol::{Frame, read_frame, read_parameters, read_types, split_parameters};
 use crate::session::template::Template;
 use crate::transaction::Isolation;
-use crate::value::Value;
+use crate::values::Value;
+use crate::wire::literals::{KIND_MARK, Query};
+use crate::wire::protocol::{Frame, read_frame, read_parameters, read_types, split_parameters};
 
 const STATEMENTS: &[&str] = &[
     "SELECT 12, 1.50, 'a\\'\\né', \"b\"\"\", 1e-3, 2E+4 FROM `t1` -- c\n;",

@@ -4,7 +4,7 @@ use super::run;
 use crate::folding::{Limits, fold};
 use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{CellKind, Field, TextRows, values_list};
-use crate::value::Value;
+use crate::values::Value;
 
 fn list_rows(rows: &TextRows) -> Vec<Vec<(CellKind, &[u8])>> {
     (0..rows.len()).map(|row| rows.get_row(row).collect()).collect()

@@ -4,15 +4,16 @@ use bumpalo::Bump;
 use serde_json::{Value as Json, json};
 
 use super::run;
-use crate::exec::decimal::Decimal;
-use crate::exec::functions::{Environment, Function, Zone};
-use crate::exec::temporal::{format_datetime, parse_time, to_microseconds};
-use crate::geometry;
+use crate::exec::functions::{Environment, Function};
 use crate::inverted::relevance::Statistics;
 use crate::inverted::text_query::{Mode, Query};
 use crate::inverted::words::{Folding, Tokenizer};
 use crate::inverted::{Splitter, cells};
-use crate::value::Value::{self, Bytes, Int, Text};
+use crate::values::Value::{self, Bytes, Int, Text};
+use crate::values::decimal::Decimal;
+use crate::values::geometry;
+use crate::values::temporal::{format_datetime, parse_time, to_microseconds};
+use crate::values::zone::Zone;
 
 fn parse_functions<const N: usize>(theme: &str, names: [Json; N]) -> [Function; N] {
     names.map(|name| serde_json::from_value(json!({ theme: name })).unwrap())

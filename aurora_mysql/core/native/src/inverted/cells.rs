@@ -5,7 +5,7 @@
 
 use std::ops::{Range, RangeInclusive};
 
-use crate::geometry::{self, Bounds};
+use crate::values::geometry::{self, Bounds};
 
 /// The grid has this many cells per unit. Coordinates beyond 5e11 share its outermost cells.
 const CELLS_PER_UNIT: f64 = (1 << 24) as f64;

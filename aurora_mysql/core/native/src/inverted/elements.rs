@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 
-use crate::exec::functions::json::{list_children, read_plain_scalars};
-use crate::exec::functions::strings::count_chars;
+use crate::values::json::{list_children, read_plain_scalars};
+use crate::values::text::count_chars;
 
 /// The element types whose usual values need no conversion.
 #[derive(Clone, Copy, Deserialize)]

@@ -11,8 +11,7 @@ pub mod words;
 
 use std::sync::Arc;
 
-use crate::key;
-use crate::value::Value;
+use crate::values::{Value, key};
 use words::Tokenizer;
 
 /// The only term of a row whose values can't be split. Every search finds such a row. No other term starts like it.
@@ -49,7 +48,7 @@ impl Splitter {
             (&Self::Cells { is_geographic }, [Value::Bytes(stored)]) => {
                 match cells::list_boxes(stored, is_geographic) {
                     Some(boxes) => boxes.into_iter().for_each(|area| accept(&area.encode_term())),
-                    None if crate::geometry::is_empty(stored) => {}
+                    None if crate::values::geometry::is_empty(stored) => {}
                     None => accept(&ANY_TERM),
                 }
             }

@@ -4,7 +4,7 @@
 
 use super::text_query::{Item, Node, Query, TermId};
 use super::words::Tokenizer;
-use crate::value::Value;
+use crate::values::Value;
 
 /// The number of rows in the table, and the number that has each term of a query.
 ///

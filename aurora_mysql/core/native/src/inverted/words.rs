@@ -5,7 +5,7 @@ use std::sync::Arc;
 use foldhash::HashSet;
 
 use crate::collation::Collation;
-use crate::value::Value;
+use crate::values::Value;
 
 pub const WORD_CHARS: std::ops::RangeInclusive<usize> = 3..=84;
 /// Separates the texts of several columns, so that no phrase spans two.

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use super::report::Deadlock;
 use super::waits::{Target, WaitState};
 use super::{LockManager, Owner};
-use crate::ids::{OwnerId, SessionId};
+use crate::base::ids::{OwnerId, SessionId};
 
 impl LockManager {
     /// Ends one wait in each cycle that the wait of `start` closes.

@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Held, LockManager, Owner};
-use crate::ids::{OwnerId, TableId};
-use crate::key::OrderedIndex;
+use crate::base::ids::{OwnerId, TableId};
+use crate::values::key::OrderedIndex;
 
 /// Keys that `OrderedIndex` has encoded.
 pub type KeyRange = Range<Vec<u8>>;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::mode::{Mode, Modes};
 use super::{Owner, Owners};
-use crate::ids::{OwnerId, SessionId};
+use crate::base::ids::{OwnerId, SessionId};
 
 #[derive(Clone, Copy)]
 pub struct Holding {

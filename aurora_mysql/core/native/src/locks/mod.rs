@@ -26,7 +26,7 @@ mod waits;
 
 use std::collections::{BTreeMap, HashMap, btree_map};
 
-use crate::ids::{OwnerId, SessionId, TableId};
+use crate::base::ids::{OwnerId, SessionId, TableId};
 use gaps::GapLocks;
 use lock::{Holding, Lock};
 use mode::Mode;

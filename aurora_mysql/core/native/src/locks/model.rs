@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::WaitState;
 use super::mode::Mode;
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 
 pub const OWNERS: usize = 10;
 /// The rows and columns are in the order of `Mode::ALL`.

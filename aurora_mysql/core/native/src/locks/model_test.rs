@@ -7,9 +7,9 @@ use super::mode::Mode;
 use super::model::{Claim, Model, OWNERS, Target, Wait};
 use super::name::Name;
 use super::{Ending, LockManager, Owner, WaitState, Waiter, Waker};
-use crate::ids::{OwnerId, SessionId, TableId};
-use crate::key::{OrderedColumn, OrderedIndex};
-use crate::value::Value;
+use crate::base::ids::{OwnerId, SessionId, TableId};
+use crate::values::Value;
+use crate::values::key::{OrderedColumn, OrderedIndex};
 
 const NAMES: usize = 4;
 

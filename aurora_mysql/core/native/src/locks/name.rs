@@ -1,9 +1,9 @@
 //! The names of the resources that can be locked.
 
-use crate::ids::TableId;
-use crate::inline_key::InlineKey;
-use crate::key::with_canonical;
-use crate::value::{Value, Values};
+use crate::base::ids::TableId;
+use crate::values::inline_key::InlineKey;
+use crate::values::key::with_canonical;
+use crate::values::{Value, Values};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {

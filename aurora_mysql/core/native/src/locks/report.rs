@@ -7,7 +7,7 @@ use super::mode::Mode;
 use super::name::{Kind, Name};
 use super::waits::{Target, WaitState};
 use super::{LockManager, Owner};
-use crate::ids::OwnerId;
+use crate::base::ids::OwnerId;
 
 /// The modes that reports show for a gap lock, and for an insertion that waits for one.
 const GAP: &str = "G";

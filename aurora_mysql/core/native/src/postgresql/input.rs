@@ -6,10 +6,10 @@ use bumpalo::Bump;
 
 use super::{EPOCH_DAYS, EPOCH_US, NEGATIVE_NUMERIC, Parameter, Type, jsonb};
 use crate::collation::trim_spaces;
-use crate::exec::decimal::Decimal;
-use crate::exec::functions::Zone;
-use crate::exec::temporal::{SECOND_US, to_date, to_microseconds};
-use crate::value::{Value, encode_values, is_calendar_day};
+use crate::values::decimal::Decimal;
+use crate::values::temporal::{SECOND_US, to_date, to_microseconds};
+use crate::values::zone::Zone;
+use crate::values::{Value, encode_values, is_calendar_day};
 
 const DATE_CHARS: usize = 10;
 const MAX_NUMERIC_GROUPS: usize = 9;

@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use super::literals::{Template, make_key};
-use crate::session::protocol::Frame;
+use crate::wire::protocol::Frame;
 
 const HEADER_BYTES: usize = 5;
 /// Parse, Describe, Bind, Describe, Execute, Flush and Sync.

@@ -5,12 +5,12 @@ use std::io::Write;
 use super::input::{check_text, read_uuid};
 use super::messages::append_message;
 use super::{EPOCH_DAYS, EPOCH_US, NEGATIVE_NUMERIC, Type, jsonb};
-use crate::exec::decimal::Decimal;
-use crate::exec::functions::Zone;
-use crate::exec::functions::strings::count_chars;
-use crate::exec::temporal::{SECOND_US, format_datetime, to_microseconds};
-use crate::value::Value::{Bytes, Date, DateTime, Float, Int, Text};
-use crate::value::{Value, is_calendar_day};
+use crate::values::Value::{Bytes, Date, DateTime, Float, Int, Text};
+use crate::values::decimal::Decimal;
+use crate::values::temporal::{SECOND_US, format_datetime, to_microseconds};
+use crate::values::text::count_chars;
+use crate::values::zone::Zone;
+use crate::values::{Value, is_calendar_day};
 
 /// Appends a DataRow. `is_binary` gives the format of a column.
 pub fn append_row(

@@ -12,7 +12,7 @@ use crate::binlog::images::{Column, append_image};
 use crate::binlog::released_keys::ReleasedKeys;
 use crate::binlog::transactions::{Change, Table, TableRows, count_transactions, split};
 use crate::binlog::{Conversion, Failure};
-use crate::value::Values;
+use crate::values::Values;
 
 impl From<PyErr> for Failure {
     fn from(error: PyErr) -> Self {

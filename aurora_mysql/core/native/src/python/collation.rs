@@ -11,7 +11,7 @@ use super::quarantine::contain;
 use crate::collation::legacy::{RunTable, TableCollation};
 use crate::collation::unicode::{self, Collator, Run};
 use crate::collation::{self, Rules};
-use crate::value::Kind;
+use crate::values::Kind;
 
 #[pyclass(frozen)]
 pub struct WeightTable(Arc<unicode::WeightTable>);

@@ -8,9 +8,9 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBytes, PyFloat, PyInt, PyString, PyTuple};
 use pyo3::{IntoPyObjectExt, intern};
 
+use crate::base::error::Error;
 use crate::context::Tag;
-use crate::error::Error;
-use crate::value::{DAY_US, EPOCH_ORDINAL, Value, Values, is_calendar_day};
+use crate::values::{DAY_US, EPOCH_ORDINAL, Value, Values, is_calendar_day};
 
 /// The arguments that encode and decode a string with lone surrogates, which stand for invalid bytes in SQL text.
 const SURROGATES: (&str, &str) = ("utf-8", "surrogatepass");

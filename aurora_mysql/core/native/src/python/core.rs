@@ -17,11 +17,11 @@ use super::statement::{convert_record, convert_totals};
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
-use crate::ids::{Lsn, OwnerId, SessionId, TableId};
+use crate::base::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::session::sampling::{Holder, Sample};
 use crate::session::{self, Notices};
 use crate::transaction::key_changes::Fate;
-use crate::value::Values;
+use crate::values::Values;
 
 type WaitingRead = (SessionId, u64);
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;

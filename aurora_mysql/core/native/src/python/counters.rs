@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::transaction::counters;
 
 #[pyclass(frozen)]

@@ -19,20 +19,21 @@ use super::routine::{Links, Options};
 use super::store::Table;
 use super::transaction::Transaction;
 use super::write_set::encode_key;
-use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
+use crate::base::ids::Lsn;
+use crate::context::panics::contain;
+use crate::context::{Attempt, Declined, SessionFlags, require};
 use crate::exec::compaction::{NEW_ARENA_BYTES, Reservation, measure_row};
 use crate::exec::cost::Consumer;
 use crate::exec::estimates::{LoopTrace, MAX_PROBE_ENTRIES};
 use crate::exec::machine::{self, Destination, State};
 use crate::exec::plan::CallId;
 use crate::exec::{MAX_WORK, StoredRow};
-use crate::ids::Lsn;
-use crate::panics::contain;
 use crate::result::EncodeError;
-use crate::routine::links::AssistedLinks;
+use crate::store::TableSnapshot;
 use crate::store::page_waits::without_waiting;
 use crate::transaction::context::Context;
-use crate::value::{Value, Values, encode_values};
+use crate::transaction::programs::AssistedLinks;
+use crate::values::{Value, Values, encode_values};
 
 /// A query with a budget leaves the event loop once it is expected to need more work than this.
 const INLINE_STEP_WORK: usize = MAX_WORK / 2;

@@ -12,18 +12,18 @@ use super::convert::{encode_row, encode_value, to_object, to_tuple, untag};
 use super::core::Core;
 use super::routine::{ControlFlow, Options, Routine};
 use super::transaction::{Transaction, parse_isolation};
+use crate::base::ids::SessionId;
+use crate::command::routine::Session;
+use crate::command::routine::code::{Code, Condition};
+use crate::command::routine::frame::{self, Cursor, Diagnostics};
 use crate::context::SessionResults;
 use crate::exec::MAX_WORK;
-use crate::ids::SessionId;
 use crate::locks::Owner;
-use crate::routine::Session;
-use crate::routine::code::{Code, Condition};
-use crate::routine::frame::{self, Cursor, Diagnostics};
 use crate::session;
 use crate::store::page_waits::without_waiting;
 use crate::transaction::context::Context;
 use crate::transaction::{self, Handle};
-use crate::value::{Value, Values};
+use crate::values::{Value, Values};
 
 /// Other sessions get a turn after this much work.
 const SLICE_WORK: usize = MAX_WORK / 16;

@@ -9,11 +9,11 @@ use pyo3::pybacked::PyBackedStr;
 use super::collation::Collation;
 use super::plan::to_value_error;
 use super::quarantine::{contain, make_panic_error};
+use crate::context::panics;
 use crate::inverted::relevance::Statistics;
 use crate::inverted::text_query::{Mode, Query, QueryError};
 use crate::inverted::words::{self, Folding};
-use crate::panics;
-use crate::value::Value;
+use crate::values::Value;
 
 fn map_texts<T: Send>(py: Python, texts: &[PyBackedStr], compute: impl Fn(&[Value]) -> T + Sync) -> PyResult<Vec<T>> {
     let compute_all = || texts.iter().map(|text| compute(&[Value::Text(text.as_bytes())])).collect();

@@ -11,7 +11,7 @@ use std::sync::mpsc::SyncSender;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList};
 
-use crate::journal::{self, Completions, Request, SegmentWrite};
+use crate::redo::journal::{self, Completions, Request, SegmentWrite};
 
 /// Opens a file again, so that a write in flight doesn't depend on a descriptor that Python may close.
 fn reopen(descriptor: RawFd, is_writable: bool, flags: i32) -> io::Result<File> {

@@ -15,12 +15,12 @@ use super::statement::StatementCache;
 use super::text_rows::{TextRows, run_contained};
 use crate::collation::has_only_bytes_up_to;
 use crate::exec::cost::estimate_list_work;
-use crate::exec::temporal::format_time;
 use crate::folding::{Limits, fold};
-use crate::literal_kinds::{classify, measure};
-use crate::literals::{KIND_MARK, Query};
-use crate::session::protocol::read_parameters;
-use crate::value::{Value, Values, encode_values, is_utf8};
+use crate::values::temporal::format_time;
+use crate::values::{Value, Values, encode_values, is_utf8};
+use crate::wire::literal_kinds::{classify, measure};
+use crate::wire::literals::{KIND_MARK, Query};
+use crate::wire::protocol::read_parameters;
 
 type Split<'py> = (Bound<'py, PyTuple>, Vec<Bound<'py, PyAny>>, bool);
 

@@ -9,14 +9,14 @@ use pyo3::types::{PyString, PyTuple};
 
 use super::convert::{encode_value, to_object, to_tuple};
 use super::core::Core;
-use crate::ids::{OwnerId, SessionId, TableId};
+use crate::base::ids::{OwnerId, SessionId, TableId};
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::locks::report::{Counts, Entry};
 use crate::locks::{Ending, Owner, WaitState, Waiter, Waker};
 use crate::transaction::SLICE;
 use crate::transaction::shared::Shared;
-use crate::value::Values;
+use crate::values::Values;
 
 type Tuples<'py> = Vec<Bound<'py, PyTuple>>;
 

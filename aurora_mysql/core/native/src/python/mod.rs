@@ -37,7 +37,7 @@ use pyo3::create_exception;
 use pyo3::exceptions::{PyBlockingIOError, PyException};
 use pyo3::prelude::*;
 
-use crate::error::Error;
+use crate::base::error::Error;
 
 create_exception!(_native, StoreError, PyException);
 create_exception!(_native, UnstorableError, PyException);
@@ -103,13 +103,13 @@ mod _native {
     };
 
     #[pymodule_export]
-    const FIRST_TEMPORARY_TABLE_ID: u64 = crate::ids::TableId::FIRST_TEMPORARY.0;
+    const FIRST_TEMPORARY_TABLE_ID: u64 = crate::base::ids::TableId::FIRST_TEMPORARY.0;
     #[pymodule_export]
-    const MAX_SORT_KEY_BYTES: usize = crate::store::record::MAX_SORT_KEY_BYTES;
+    const MAX_SORT_KEY_BYTES: usize = crate::values::key::MAX_SORT_KEY_BYTES;
 
     #[pymodule_init]
     fn init(_module: &Bound<PyModule>) -> PyResult<()> {
-        crate::panics::install_hook(crate::quarantine::record_running);
+        crate::context::panics::install_hook(crate::quarantine::record_running);
         Ok(())
     }
 }

@@ -10,10 +10,10 @@ use super::collation::Collation;
 use super::convert::{encode_row, to_tuple};
 use super::routine::Links;
 use super::writer::WritePlan;
-use crate::exec::functions::Zone;
+use crate::command::mysql::Command;
 use crate::exec::machine;
-use crate::session::command::Command;
-use crate::value::Values;
+use crate::values::Values;
+use crate::values::zone::Zone;
 
 pub fn to_value_error(error: impl ToString) -> PyErr {
     PyValueError::new_err(error.to_string())

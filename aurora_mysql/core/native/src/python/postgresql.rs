@@ -10,12 +10,13 @@ use super::convert::{encode_tuple, to_object};
 use super::plan::{Program, parse_zone, to_value_error};
 use super::quarantine::contain;
 use super::writer::WritePlan;
-use crate::exec::functions::Zone;
+use crate::command::postgresql::Command;
 use crate::postgresql::input::read_parameter;
 use crate::postgresql::literals::Template;
 use crate::postgresql::output::{append_row, append_value};
-use crate::postgresql::{Parameter, Type, command};
-use crate::value::{Value, Values};
+use crate::postgresql::{Parameter, Type};
+use crate::values::zone::Zone;
+use crate::values::{Value, Values};
 
 const UTC: Zone = Zone::Fixed { offset_s: 0 };
 
@@ -95,7 +96,7 @@ impl PostgresqlCodec {
 }
 
 #[pyclass(frozen)]
-pub struct PostgresqlCommand(pub Arc<command::Command>);
+pub struct PostgresqlCommand(pub Arc<Command>);
 
 #[pymethods]
 impl PostgresqlCommand {
@@ -108,7 +109,7 @@ impl PostgresqlCommand {
         returning: Option<&Program>,
         on_conflict: Option<(Bound<Program>, Bound<WritePlan>)>,
     ) -> PyResult<Self> {
-        Ok(Self(Arc::new(command::Command {
+        Ok(Self(Arc::new(Command {
             description: serde_json::from_str(json).map_err(to_value_error)?,
             program: program.0.clone(),
             write: write.map(|plan| plan.0.clone()),

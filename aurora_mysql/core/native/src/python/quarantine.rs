@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyTuple;
 
-use crate::panics;
+use crate::context::panics;
 use crate::quarantine::{self, Identity};
 
 #[pyfunction]

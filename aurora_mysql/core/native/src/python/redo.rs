@@ -10,10 +10,10 @@ use pyo3::{IntoPyObjectExt, intern};
 
 use super::UnstorableError;
 use super::rows::{Projection, Rows, run_sized, to_row_set};
-use crate::msgpack::{Malformed, Token};
 use crate::redo::WrittenRows;
 use crate::redo::change::{Change, Part, read_body};
 use crate::redo::net_change::{self, OldValues};
+use crate::wire::msgpack::{Malformed, Token};
 
 /// The new rows, their old values unless all are new, the deleted rows, and the transactions of those and of the new.
 pub type NetChanges = (Rows, Option<Rows>, Rows, Vec<u8>);

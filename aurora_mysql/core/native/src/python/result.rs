@@ -7,11 +7,11 @@ use pyo3::types::{PyByteArray, PyBytes, PyString};
 
 use super::UnstorableError;
 use super::convert::{borrow_simple, encode_value};
-use crate::packet::finish_packet;
-use crate::panics::contain;
+use crate::context::panics::contain;
 use crate::result::arrow::{Array, find_reader};
 use crate::result::{Column, EncodeError, PacketWriter, Result, ValueFormat};
-use crate::value::{Value, Values};
+use crate::values::{Value, Values};
+use crate::wire::packet::finish_packet;
 
 impl From<EncodeError> for PyErr {
     fn from(error: EncodeError) -> Self {

@@ -8,10 +8,11 @@ use serde::de::DeserializeOwned;
 
 use super::convert::encode_row;
 use super::plan::{Plan, parse_zone, to_value_error};
+use crate::command::routine::code::Code;
+use crate::command::routine::links::{self, Link};
+use crate::command::routine::step::{self, Part, Step};
 use crate::context::SessionFlags;
-use crate::routine::code::Code;
-use crate::routine::links::{self, AssistedLinks, Link};
-use crate::routine::step::{self, Part, ReadLocks, Step};
+use crate::transaction::programs::{AssistedLinks, ReadLocks};
 
 fn parse<T: DeserializeOwned>(json: &str) -> PyResult<T> {
     serde_json::from_str(json).map_err(to_value_error)

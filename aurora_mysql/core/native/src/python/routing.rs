@@ -15,8 +15,8 @@ use super::tls::TlsSession;
 use crate::routing::link::{Counters, Report};
 use crate::routing::session::{End, Link, Options, ReadRoute, Running, Session};
 use crate::routing::{commands, relay, state};
-use crate::socket::Socket;
 use crate::transaction::Isolation;
+use crate::wire::socket::Socket;
 
 /// The names of variables and statements may have lone surrogates, which stand for invalid bytes.
 const KEY_CODEC: (&str, &str) = ("utf-8", "surrogateescape");

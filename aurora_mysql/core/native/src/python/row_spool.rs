@@ -9,14 +9,13 @@ use pyo3::prelude::*;
 use super::result::copy_array;
 use super::rows::{Rows, run_sized};
 use super::transaction::make_spill_error;
-use crate::key;
-use crate::rows::RowSetBuilder;
 use crate::spill::drop_in_background;
 use crate::spill::file::SpillFile;
 use crate::spill::merge::Merge;
 use crate::spill::run::{Fields, Run};
 use crate::spill::sort_buffer::SortBuffer;
-use crate::value::{Value, Values};
+use crate::values::rows::RowSetBuilder;
+use crate::values::{Value, Values, key};
 
 const MAX_BATCH_BYTES: usize = 4 << 20;
 

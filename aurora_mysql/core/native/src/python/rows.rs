@@ -11,9 +11,9 @@ use pyo3::types::{PyBytes, PyIterator, PyList, PySlice, PyTuple};
 use super::collation::Collation;
 use super::convert::{encode_value, to_object, to_tuple};
 use crate::collation::has_only_bytes_up_to;
-use crate::columns::{ArrayBuilder, ArrowType};
-use crate::rows::{RowSet, RowSetBuilder};
-use crate::value::{Value, Values};
+use crate::values::columns::{ArrayBuilder, ArrowType};
+use crate::values::rows::{RowSet, RowSetBuilder};
+use crate::values::{Value, Values};
 
 /// Work on more bytes of rows releases the GIL. For less, getting the GIL back could take longer than the work.
 pub const MAX_BYTES_WITH_GIL: usize = 128 << 10;

@@ -11,17 +11,17 @@ use super::session_state::{Modes, SessionState, parse_modes};
 use super::statement::{PreparedText, Statement, convert_record};
 use super::tls::TlsSession;
 use super::transaction::Transaction;
+use crate::base::ids::{Lsn, OwnerId, SessionId};
 use crate::context::Declined;
-use crate::ids::{Lsn, OwnerId, SessionId};
 use crate::postgresql::messages::{Request, measure_request};
 use crate::session::connection::{Connection, Departure};
 use crate::session::link::{Consistency, Gate, Link};
 use crate::session::postgresql::Status;
 use crate::session::prepared::Change;
-use crate::session::protocol::{Frame, STATUS_AUTOCOMMIT};
 use crate::session::runner::{Effects, Runner, Wait};
-use crate::socket::Socket;
 use crate::transaction::Isolation;
+use crate::wire::protocol::{Frame, STATUS_AUTOCOMMIT};
+use crate::wire::socket::Socket;
 
 /// The fields of `LinkOptions` in `core/types.py`.
 #[derive(FromPyObject)]

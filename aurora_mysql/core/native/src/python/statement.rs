@@ -11,13 +11,13 @@ use super::convert::{encode_row, to_tuple, untag};
 use super::literals::{decode_sql, encode_sql};
 use super::plan::Plan;
 use super::postgresql::PostgresqlCommand;
-use crate::literals::Query;
 use crate::postgresql::literals::make_key;
 use crate::session::postgresql::Interface;
 use crate::session::statement::{self, Action, Preparation, add_variant};
 use crate::session::statistics::{Measurement, Record, Source, Totals};
 use crate::session::template::Template;
-use crate::value::Values;
+use crate::values::Values;
+use crate::wire::literals::Query;
 
 /// The fields of `Template` in `core/types.py`.
 #[derive(FromPyObject)]

@@ -16,21 +16,20 @@ use super::collation::{Collation, parse_kind};
 use super::convert::{duplicate_descriptor, encode_tuple};
 use super::full_text::Tokenizer;
 use super::rows::{Rows, run_sized, to_row_set};
-use crate::columns::Column;
-use crate::error::{Error, Result};
-use crate::ids::Lsn;
+use crate::base::error::{Error, Result};
+use crate::base::ids::Lsn;
 use crate::inverted::Splitter;
-use crate::rows::RowSet;
 use crate::store::cipher::Secret;
 use crate::store::definition::Origin;
 use crate::store::entry_buffer::EntryBuffer;
-use crate::store::load;
 use crate::store::page_waits::fetch_by_repeating;
 use crate::store::record::{IndexPart, Record, Schema};
 use crate::store::save::Position;
 use crate::store::scan::{KeyRange, Scan};
-use crate::value::{Kind, Value, Values};
-use crate::{key, store};
+use crate::store::{self, load};
+use crate::values::columns::Column;
+use crate::values::rows::RowSet;
+use crate::values::{Kind, Value, Values, key};
 
 /// A number of rows, and the three buffers of each of their columns.
 type Batch = (usize, Vec<(PyBackedBytes, PyBackedBytes, PyBackedBytes)>);

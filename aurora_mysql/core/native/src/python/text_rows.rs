@@ -7,10 +7,11 @@ use pyo3::types::{PyBytes, PyInt, PyList, PyString};
 use super::convert::to_object;
 use super::quarantine::make_panic_error;
 use super::rows::{Rows, run_sized};
-use crate::panics;
+use crate::context::panics;
 use crate::text_rows::delimited::{self, Delimiters};
 use crate::text_rows::{self, CellKind, Field, values_list};
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::text::parse;
 
 type ReadValues = (TextRows, Vec<u8>, (usize, usize, usize), usize);
 
@@ -84,7 +85,7 @@ impl TextRows {
         let py = hex_class.py();
         let convert = |(kind, data): (CellKind, &[u8])| match kind {
             CellKind::Hex => hex_class.call1((data,)),
-            CellKind::Integer => match crate::literals::parse::<i64>(data) {
+            CellKind::Integer => match parse::<i64>(data) {
                 Some(number) => to_object(py, Value::Int(number.into())),
                 None => py.get_type::<PyInt>().call1((data,)),
             },

@@ -6,7 +6,7 @@ use pyo3::create_exception;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 
-use crate::tls;
+use crate::wire::tls;
 
 create_exception!(_native, TlsError, PyException);
 

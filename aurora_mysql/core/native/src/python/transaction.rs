@@ -14,11 +14,11 @@ use pyo3::types::PyTuple;
 use super::convert::to_tuple;
 use super::core::Core;
 use super::write_set::TableWrites;
-use crate::ids::{Lsn, OwnerId, SessionId, TableId};
+use crate::base::ids::{Lsn, OwnerId, SessionId, TableId};
 use crate::locks::Owner;
 use crate::session;
 use crate::transaction::{self, Handle, Isolation, Options, SLICE, spilling, undo_log};
-use crate::value::Values;
+use crate::values::Values;
 
 const MERGED_BYTES_PER_STEP: usize = 2 << 20;
 

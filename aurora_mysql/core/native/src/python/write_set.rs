@@ -10,14 +10,13 @@ use super::convert::{encode_row, to_tuple};
 use super::redo::{NetChanges, convert_written};
 use super::rows::{Rows, run_sized};
 use super::transaction::make_spill_error;
-use crate::ids::TableId;
-use crate::key;
+use crate::base::ids::TableId;
 use crate::redo::WrittenRows;
-use crate::rows::RowSetBuilder;
 use crate::transaction::table_writes::{self, Search};
 use crate::transaction::write_set::RowChange;
 use crate::transaction::{Handle, SLICE};
-use crate::value::{Kind, Values};
+use crate::values::rows::RowSetBuilder;
+use crate::values::{Kind, Values, key};
 
 /// A smaller row counts as this much, which limits the number of rows in a part.
 const MIN_ROW_BYTES: usize = 100;

@@ -14,7 +14,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use ring::hmac;
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 
-use crate::panics;
+use crate::context::panics;
 
 const DURATION_S: u64 = 300;
 const MAX_STATEMENTS: usize = 256;

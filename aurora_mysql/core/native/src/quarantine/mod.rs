@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 pub use files::watch;
 
-use crate::literals::skip_comments;
-use crate::session::protocol::COM_QUERY;
+use crate::wire::literals::skip_comments;
+use crate::wire::protocol::COM_QUERY;
 
 /// A longer text or value is represented by its start, its length and its checksum.
 const MAX_PART_BYTES: usize = 4096;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::values::{make_date, make_datetime, pack, unpack, unpack_decimal};
-use crate::msgpack::{Malformed, Parsed, Reader, Token};
-use crate::rows::{RowSet, RowSetBuilder};
-use crate::value::{Value, Values};
+use crate::values::rows::{RowSet, RowSetBuilder};
+use crate::values::{Value, Values};
+use crate::wire::msgpack::{Malformed, Parsed, Reader, Token};
 
 const WRONG_LENGTH: Malformed = Malformed("the parts of a change differ in length");
 

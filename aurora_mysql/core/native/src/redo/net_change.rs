@@ -7,10 +7,9 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 
-use crate::inline_key::InlineKey;
-use crate::key;
-use crate::rows::{RowSet, RowSetBuilder};
-use crate::value::Values;
+use crate::values::inline_key::InlineKey;
+use crate::values::rows::{RowSet, RowSetBuilder};
+use crate::values::{Values, key};
 
 /// The number of a change, and of one of its upserts.
 type Place = (usize, usize);

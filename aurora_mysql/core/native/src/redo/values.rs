@@ -1,7 +1,7 @@
 //! Converts values to and from their form in redo records (docs/formats.md, "Values").
 
-use crate::msgpack::{Malformed, Parsed, Token};
-use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_ORDINAL, Value, is_calendar_day, is_utf8, join_zero_date, split_day};
+use crate::values::{CALENDAR_DAYS, DAY_US, EPOCH_ORDINAL, Value, is_calendar_day, is_utf8, join_zero_date, split_day};
+use crate::wire::msgpack::{Malformed, Parsed, Token};
 
 const DECIMAL: i8 = 16;
 const DATE: i8 = 17;

@@ -1,8 +1,8 @@
 //! Converts the changes in write sets to the rows of one change of a redo record.
 
-use crate::rows::RowSetBuilder;
 use crate::transaction::write_set::RowChange;
-use crate::value::{Value, Values};
+use crate::values::rows::RowSetBuilder;
+use crate::values::{Value, Values};
 
 #[derive(Default)]
 pub struct WrittenRows {

@@ -1,8 +1,8 @@
 //! Reads values from the Arrow arrays of a query's result, in the types in which DuckDB exports them.
 
 use super::text::append_padded;
-use crate::columns::WIDE_SCALE;
-use crate::value::{DAY_US, Value};
+use crate::values::columns::WIDE_SCALE;
+use crate::values::{DAY_US, Value};
 
 /// DuckDB's length of a month in an interval.
 const MONTH_DAYS: i64 = 30;

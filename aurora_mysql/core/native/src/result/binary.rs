@@ -2,8 +2,8 @@
 
 use super::EncodeError::{OutOfRange, WrongType};
 use super::{Result, require_finite, split_time};
-use crate::exec::temporal::{SECOND_US, to_microseconds};
-use crate::value::{DAY_US, Value, split_day};
+use crate::values::temporal::{SECOND_US, to_microseconds};
+use crate::values::{DAY_US, Value, split_day};
 
 pub fn append_integer(out: &mut Vec<u8>, value: Value, size: usize, is_unsigned: bool) -> Result<()> {
     let number = match value {

@@ -6,9 +6,9 @@ mod text;
 
 use serde::Deserialize;
 
-use crate::exec::temporal::SECOND_US;
-use crate::packet::{HEADER_BYTES, append_string};
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::temporal::SECOND_US;
+use crate::wire::packet::{HEADER_BYTES, append_string};
 
 const TEXT_NULL: u8 = 0xfb;
 const UNSIGNED_FLAG: u32 = 32;

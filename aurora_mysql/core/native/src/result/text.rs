@@ -4,9 +4,9 @@ use std::iter::repeat_n;
 
 use super::EncodeError::WrongType;
 use super::{Column, Result, Type, require_finite, split_time};
-use crate::columns::WIDE_SCALE;
-use crate::exec::functions::conversions::{format_double, format_float};
-use crate::value::{DAY_US, Value, split_day};
+use crate::values::columns::WIDE_SCALE;
+use crate::values::float_text::{format_double, format_float};
+use crate::values::{DAY_US, Value, split_day};
 
 /// `TAG_UNIT` in `catalog/values/json_tags.py`.
 const JSON_TAG_UNIT: &[u8] = b"\r\t\r";

@@ -3,7 +3,7 @@
 //! These checks only choose where to try a command first, and whether a lost command may be repeated. An instance decides
 //! whether a reader may really run it (`session/routing/read_policy.py`).
 
-use crate::session::protocol::{COM_QUERY, COM_STMT_EXECUTE};
+use crate::wire::protocol::{COM_QUERY, COM_STMT_EXECUTE};
 
 /// Only this much of a statement is searched.
 pub const PREFIX_BYTES: usize = 4096;

@@ -2,8 +2,8 @@
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
-use crate::msgpack::{Malformed, Parsed, Reader, Token};
 use crate::transaction::Isolation;
+use crate::wire::msgpack::{Malformed, Parsed, Reader, Token};
 
 pub const COMMAND: u8 = 3;
 pub const DATA: u8 = 16;

@@ -12,7 +12,7 @@ use rustix::event::{Timespec, epoll};
 use rustix::io::Errno;
 
 use super::session::Session;
-use crate::socket::Event;
+use crate::wire::socket::Event;
 
 /// A token is a session's id, followed by this many bits for the socket.
 const SOURCE_BITS: u32 = 2;

@@ -8,11 +8,11 @@ use std::time::Instant;
 use super::commands::{is_worth_reader, may_commit};
 use super::link::{self, AUTOCOMMIT, CONFIRM_START, DATA, DONE, NEEDS_WRITER, ONLY_READ, Report, STARTED};
 use super::state::{LIMITS, SharedState, StateCopy};
-use crate::packet::HEADER_BYTES;
-use crate::session::protocol::{
+use crate::wire::packet::HEADER_BYTES;
+use crate::wire::protocol::{
     COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, Frame, read_frame,
 };
-use crate::socket::Socket;
+use crate::wire::socket::Socket;
 
 /// Python handles longer commands, and applies back-pressure to a client that sends more ahead of its responses.
 const MAX_INPUT_BYTES: usize = 64 << 10;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use super::commands::{PREFIX_BYTES, begins_read_only, ends_transaction, is_query};
 use super::link::{AUTOCOMMIT, Changes, Counters, HOLDS_DATA, HOLDS_RESOURCES, READ_ONLY_BY_DEFAULT, Report, Request};
-use crate::msgpack::{Parsed, Reader, Token};
-use crate::session::protocol::{COM_QUERY, COM_STMT_EXECUTE, COM_STMT_PREPARE};
 use crate::transaction::Isolation;
+use crate::wire::msgpack::{Parsed, Reader, Token};
+use crate::wire::protocol::{COM_QUERY, COM_STMT_EXECUTE, COM_STMT_PREPARE};
 
 const IDENTITY: &[u8] = b"identity";
 pub const LIMITS: &[u8] = b"limits";

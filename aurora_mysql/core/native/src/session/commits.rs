@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use super::Core;
 use super::runner::{Runner, Wait};
-use crate::ids::{Lsn, SessionId, TableId};
+use crate::base::ids::{Lsn, SessionId, TableId};
 use crate::redo::WrittenRows;
 
 // A group stops growing at these sizes, so that the event loop handles it in a few milliseconds.

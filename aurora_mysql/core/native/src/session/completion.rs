@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::protocol::{COM_STMT_EXECUTE, append_ok, read_parameters};
 use super::runner::Runner;
 use super::statement::Statement;
 use super::statistics::{Measurement, Record, Source};
 use super::{Core, postgresql};
 use crate::context::{Outcome, Written};
-use crate::value::Value;
+use crate::values::Value;
+use crate::wire::protocol::{COM_STMT_EXECUTE, append_ok, read_parameters};
 
 impl Runner {
     /// Completes the response of a successful statement, and records the statement.

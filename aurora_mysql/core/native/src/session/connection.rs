@@ -5,19 +5,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Core;
 use super::link::{Gate, Link};
-use super::protocol::{Frame, append_packet, read_frame};
 use super::runner::{Effects, Runner, Wait, WaitError};
 use super::sampling::get_second;
 use super::statement::Action;
 use super::statistics::Record;
 use super::worker::Worker;
+use crate::base::ids::{Lsn, SessionId};
 use crate::context::{Attempt, Declined};
-use crate::ids::{Lsn, SessionId};
 use crate::locks::Waker;
-use crate::packet::HEADER_BYTES;
 use crate::postgresql::messages::measure_request;
-use crate::socket::Socket;
 use crate::transaction::Handle;
+use crate::wire::packet::HEADER_BYTES;
+use crate::wire::protocol::{Frame, append_packet, read_frame};
+use crate::wire::socket::Socket;
 
 /// Python applies back-pressure to a client that sends more ahead of its responses.
 const MAX_INPUT_BYTES: usize = 320 << 10;

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bumpalo::Bump;
 
-use super::protocol::{COM_QUERY, COM_STMT_EXECUTE, STATUS_NO_BACKSLASH_ESCAPES, read_parameters};
 use super::runner::{Found, Runner};
 use super::statement::{Statement, StatementCache};
 use crate::folding::{Folded, Limits, fold};
+use crate::wire::protocol::{COM_QUERY, COM_STMT_EXECUTE, STATUS_NO_BACKSLASH_ESCAPES, read_parameters};
 
 /// A longer text is rarely cached as it is, so its folded form is looked for first.
 pub const LONG_TEXT_BYTES: usize = 1024;

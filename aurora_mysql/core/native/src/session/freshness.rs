@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::ids::{Lsn, SessionId};
+use crate::base::ids::{Lsn, SessionId};
 
 /// The name of the memory file. `cluster/instance/commit_mark.py` creates it.
 const MARK_LINK: &str = "/memfd:aurora-commit-mark";

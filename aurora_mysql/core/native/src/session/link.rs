@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use super::Core;
 use super::freshness::get_time_ns;
-use super::protocol::{COM_QUERY, STATUS_AUTOCOMMIT, append_packet};
 use super::runner::Runner;
+use crate::base::ids::{Lsn, SessionId};
 use crate::context::{Attempt, Declined, require};
-use crate::ids::{Lsn, SessionId};
 use crate::routing::commands::ends_transaction;
 use crate::routing::link::{self, AUTOCOMMIT, COMMAND, CONFIRM_START, DATA, ONLY_READ, Report, Request, STARTED};
 use crate::routing::state::SETTINGS;
 use crate::transaction::Isolation;
+use crate::wire::protocol::{COM_QUERY, STATUS_AUTOCOMMIT, append_packet};
 
 /// Python takes over a read that has waited this long for redo, and bypasses the reader if necessary.
 const MAX_REDO_WAIT: Duration = Duration::from_millis(20);

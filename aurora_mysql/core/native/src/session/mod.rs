@@ -2,7 +2,6 @@
 //!
 //! A thread locks at most one session at a time, and takes every other lock after that one.
 
-pub mod command;
 pub mod commits;
 mod completion;
 pub mod connection;
@@ -12,7 +11,6 @@ mod gathering;
 pub mod link;
 pub mod postgresql;
 pub mod prepared;
-pub mod protocol;
 pub mod runner;
 pub mod sampling;
 pub mod state;
@@ -28,11 +26,11 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use foldhash::HashMap;
 
-use crate::ids::{OwnerId, SessionId};
+use crate::base::ids::{OwnerId, SessionId};
 use crate::locks::Waker;
-use crate::socket::Event;
 use crate::transaction::counters::Counters;
 use crate::transaction::shared::{Shared, Wake};
+use crate::wire::socket::Event;
 use commits::CommitQueue;
 use connection::Connection;
 use freshness::{Freshness, get_time_ns};

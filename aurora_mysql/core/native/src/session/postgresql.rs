@@ -10,17 +10,17 @@ use super::runner::{Runner, admit};
 use super::statement::{Action, Statement};
 use super::statistics::Source;
 use super::waits::run_or_wait;
+use crate::base::ids::{Lsn, TableId};
+use crate::command::postgresql::{Command, Counts};
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, Written, require};
 use crate::exec::machine::read_clock;
-use crate::ids::{Lsn, TableId};
 use crate::locks::Waker;
-use crate::panics::contain;
-use crate::postgresql::command::{Command, Counts};
 use crate::postgresql::messages::{Binding, Formats, Request, Subject, append_description, append_message, find_query};
 use crate::quarantine::Identity;
 use crate::transaction::Isolation;
 use crate::transaction::context::Context;
-use crate::value::{Value, encode_values};
+use crate::values::{Value, encode_values};
 
 /// A statement's text, and what a client is told about the statement.
 #[derive(Default)]

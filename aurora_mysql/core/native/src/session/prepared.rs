@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use foldhash::HashMap;
 
-use super::protocol::{STATUS_OFFSET, read_types};
 use super::statement::{Preparation, PreparedText, StatementCache};
 use crate::context::Tag;
-use crate::packet::HEADER_BYTES;
+use crate::wire::packet::HEADER_BYTES;
+use crate::wire::protocol::{STATUS_OFFSET, read_types};
 
 pub struct Prepared {
     pub text: Arc<PreparedText>,

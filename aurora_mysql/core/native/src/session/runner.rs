@@ -7,28 +7,27 @@ use std::time::{Duration, Instant};
 
 use bumpalo::Bump;
 
-use super::Core;
-use super::command::Command;
 use super::folded::LONG_TEXT_BYTES;
-use super::postgresql;
 use super::prepared::PreparedStatements;
-use super::protocol::{
-    COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
-    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters, split_parameters,
-};
 use super::state::{NextTransaction, SessionState};
 use super::statement::{Action, Statement, StatementCache};
 use super::statistics::Record;
 use super::waits::run_or_wait;
+use super::{Core, postgresql};
+use crate::base::ids::{Lsn, SessionId};
+use crate::command::mysql::Command;
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, Outcome, SessionFlags, SessionResults, Tag, Written, require};
-use crate::ids::{Lsn, SessionId};
-use crate::literals::Query;
 use crate::locks::{Owner, Waker};
-use crate::panics::contain;
 use crate::quarantine::{Entered, Identity};
 use crate::transaction::context::Context;
 use crate::transaction::{Handle, Isolation, Options};
-use crate::value::Value;
+use crate::values::Value;
+use crate::wire::literals::Query;
+use crate::wire::protocol::{
+    COM_PING, COM_QUERY, COM_STMT_CLOSE, COM_STMT_EXECUTE, COM_STMT_PREPARE, STATUS_AUTOCOMMIT, STATUS_IN_TRANSACTION,
+    STATUS_NO_BACKSLASH_ESCAPES, STATUS_READ_ONLY, append_eof, append_ok, read_parameters, split_parameters,
+};
 
 /// The settings of a `SessionState`. In a session's copy, the cache and the status flags follow its transactions.
 #[derive(Clone)]

@@ -12,7 +12,7 @@ use super::freshness::get_time_ns;
 use super::runner::{Runner, Wait};
 use super::statement::Statement;
 use super::statistics::{Record, Source};
-use crate::ids::{OwnerId, SessionId};
+use crate::base::ids::{OwnerId, SessionId};
 
 /// Further samples are dropped, which happens only while nothing collects them.
 const MAX_RUNNING_SAMPLES: usize = 1024;

@@ -8,11 +8,11 @@ use std::sync::{Arc, RwLock, Weak};
 use foldhash::HashMap;
 
 use super::Core;
-use super::protocol::{STATUS_AUTOCOMMIT, append_eof, append_state_change};
 use super::runner::{Runner, Settings};
 use super::statement::{Action, Statement, StatementCache};
 use crate::context::{Attempt, Declined, Outcome, Tag, Written, require};
 use crate::transaction::Isolation;
+use crate::wire::protocol::{STATUS_AUTOCOMMIT, append_eof, append_state_change};
 
 /// Python records no longer command, so the core needn't hash one.
 const MAX_COMMAND_BYTES: usize = 4096;

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, RwLock, Weak};
 
 use foldhash::HashMap;
 
-use super::command::Command;
 use super::postgresql::Interface;
-use super::protocol::append_eof;
 use super::statistics::Totals;
 use super::template::Template;
+use crate::command::mysql::Command;
+use crate::command::postgresql;
 use crate::context::Tag;
-use crate::postgresql;
+use crate::wire::protocol::append_eof;
 
 /// The most plans of one text. They differ in the values or the kinds of its parameters.
 const MAX_VARIANTS: usize = 32;
@@ -29,7 +29,7 @@ pub enum Action {
     /// The statement belongs to a `Reply`, and is in no cache.
     Replay,
     Run(Arc<Command>),
-    RunPostgresql(Arc<postgresql::command::Command>),
+    RunPostgresql(Arc<postgresql::Command>),
 }
 
 pub struct Statement {

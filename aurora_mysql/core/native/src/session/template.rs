@@ -4,8 +4,9 @@ use bumpalo::Bump;
 
 use crate::collation::has_only_bytes_up_to;
 use crate::folding::Folded;
-use crate::literal_kinds::{classify, format_bound_time, format_hex, measure, split_decimal, strip_sign};
-use crate::value::{Value, Values};
+use crate::values::decimal::split_decimal;
+use crate::values::{Value, Values};
+use crate::wire::literal_kinds::{classify, format_bound_time, format_hex, measure, strip_sign};
 
 /// The fields of `Template` in `core/types.py`.
 #[derive(Default)]

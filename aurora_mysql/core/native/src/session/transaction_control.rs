@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use super::Core;
-use super::protocol::append_autocommit_change;
 use super::runner::Runner;
 use super::state::NextTransaction;
 use super::statement::{Action, Statement};
 use crate::context::{Attempt, Declined, Outcome, Written, require};
 use crate::locks::Owner;
 use crate::transaction::{Handle, Options, Transaction};
-use crate::value::Value;
+use crate::values::Value;
+use crate::wire::protocol::append_autocommit_change;
 
 impl Runner {
     /// Runs BEGIN, COMMIT or ROLLBACK, but leaves a transaction with rows to commit open.

@@ -14,8 +14,8 @@ use rustix::io::Errno;
 use super::Core;
 use super::gathering::Gathering;
 use super::sampling::get_second;
-use crate::ids::SessionId;
-use crate::socket::Event;
+use crate::base::ids::SessionId;
+use crate::wire::socket::Event;
 
 const EVENT_TOKEN: u64 = u64::MAX;
 const READ_BYTES: usize = 16 << 10;

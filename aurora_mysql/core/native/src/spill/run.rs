@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use super::file::SpillFile;
-use crate::bloom::{BloomFilter, KeyHash};
+use crate::base::bloom::{BloomFilter, KeyHash};
 
 const BLOCK_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
 const HEADER_BYTES: usize = 24;

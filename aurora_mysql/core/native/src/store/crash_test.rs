@@ -13,11 +13,10 @@ use super::load::Filler;
 use super::record::{IndexPart, Record, Schema, Write};
 use super::scan::{KeyRange, Scan};
 use super::{Store, Table};
-use crate::error::Result;
-use crate::ids::Lsn;
-use crate::key;
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
 use crate::locks::model_test::Random;
-use crate::value::{Kind, Value, Values};
+use crate::values::{Kind, Value, Values, key};
 
 const SECTOR_BYTES: usize = 512;
 const KEYS: usize = 600;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::entry_codec::EntryCodec;
 use super::record::{IndexKeys, Record, Schema};
-use crate::error::{Error, Result};
-use crate::value::Values;
+use crate::base::error::{Error, Result};
+use crate::values::Values;
 
 /// The id of the primary key is 0.
 pub type IndexId = usize;

@@ -8,7 +8,7 @@ use redb::{ReadableTable, ReadableTableMetadata, TableDefinition};
 use super::partitions::{DROPPED, TreeId};
 use super::trees::Slice;
 use super::writer::Writer;
-use crate::error::Result;
+use crate::base::error::Result;
 
 /// A B-tree with fewer keys, or in a smaller file, is deleted at once.
 const MIN_KEYS: u64 = if cfg!(test) { 20 } else { 200 };

@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 
 use super::record::{IndexPart, Schema};
-use crate::key;
+use crate::values::key;
 
 const PREDICTED: u8 = 1;
 
@@ -84,7 +84,7 @@ impl EntryCodec {
 mod tests {
     use super::*;
     use crate::store::record::join_entry;
-    use crate::value::Value;
+    use crate::values::Value;
 
     #[test]
     fn entries_and_bounds_keep_their_order() {

@@ -13,9 +13,9 @@ use super::reader::run_read;
 use super::recent::Recent;
 use super::scan::KeyRange;
 use super::{Store, Table};
-use crate::error::Result;
-use crate::ids::Lsn;
-use crate::key;
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
+use crate::values::key;
 
 /// Counting fewer entries again is cheap, and small ranges change quickly.
 const MIN_CACHED_ENTRIES: usize = 256;

@@ -12,9 +12,9 @@ use super::table::ROWS_PER_LOCK;
 use super::undo::{self, MAX_UNDO_BYTES, UNDO_ROOM_DIVISOR};
 use super::writer::Writer;
 use super::{Store, Table};
-use crate::bloom::{BloomFilter, KeyHash};
-use crate::error::Result;
-use crate::ids::Lsn;
+use crate::base::bloom::{BloomFilter, KeyHash};
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
 
 /// A flush commits after this many changes of scattered keys, so that it can reuse the pages that it has replaced.
 const KEYS_PER_WRITE: usize = if cfg!(test) { 40 } else { 4096 };

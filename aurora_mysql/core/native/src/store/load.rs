@@ -12,9 +12,9 @@ use super::sorter::{Run, Sorter};
 use super::trees::EVERYTHING;
 use super::writer::{Pair, insert_missing, insert_with_room};
 use super::{Store, Table};
-use crate::bloom::KeyHash;
-use crate::error::{Error, Result};
-use crate::ids::Lsn;
+use crate::base::bloom::KeyHash;
+use crate::base::error::{Error, Result};
+use crate::base::ids::Lsn;
 
 /// Rows and index entries become sorted runs when they take this much memory.
 const MAX_BUFFERED_BYTES: usize = if cfg!(test) { 1 << 10 } else { 32 << 20 };

@@ -8,8 +8,8 @@ use super::definition::IndexId;
 use super::record::{Bytes, Record, join_entry};
 use super::row_count::RowCount;
 use super::undo::Undo;
-use crate::ids::Lsn;
-use crate::inline_key::{INLINE_BYTES, InlineKey};
+use crate::base::ids::Lsn;
+use crate::values::inline_key::{INLINE_BYTES, InlineKey};
 
 /// The approximate cost of a map entry and its allocations.
 const ENTRY_BYTES: usize = 96;

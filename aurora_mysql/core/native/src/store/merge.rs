@@ -12,7 +12,7 @@ use super::entry_buffer::EntryBuffer;
 use super::partitions::{DROPPED, Partition, TreeId, plan_merge};
 use super::trees::EVERYTHING;
 use super::writer::{Writer, add_to_filter, insert_missing, insert_with_room};
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 
 const STEP_BYTES: usize = if cfg!(test) { 1 << 10 } else { 4 << 20 };
 /// If the target keeps its own keys, each moved key may rewrite a page.

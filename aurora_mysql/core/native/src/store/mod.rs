@@ -43,8 +43,8 @@ use std::time::Duration;
 use parking_lot::FairMutex;
 use redb::{Database, Durability, ReadableDatabase};
 
-use crate::error::Result;
-use crate::ids::Lsn;
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
 use cipher::Secret;
 use definition::{Definition, History};
 use disk::Disk;
@@ -53,8 +53,8 @@ use memtable::{Memtable, Version};
 use partitions::{DROPPED, Partitions};
 use record::{Record, Schema, Write};
 use save::Position;
-pub use table::Table;
 use table::define_first;
+pub use table::{Table, TableSnapshot};
 use trees::Snapshot;
 use writer::Writer;
 

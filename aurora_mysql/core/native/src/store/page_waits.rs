@@ -13,7 +13,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Condvar, LazyLock, Mutex};
 
 use super::file::EncryptedFile;
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 
 /// This many pages of native sessions are read at a time, and the second number may queue.
 const FETCH_THREADS: usize = 16;

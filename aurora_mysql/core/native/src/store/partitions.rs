@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::definition::IndexId;
-use crate::bloom::{BloomFilter, KeyHash};
-use crate::key;
+use crate::base::bloom::{BloomFilter, KeyHash};
+use crate::values::key;
 
 /// While bulk writes continue, this many partitions of similar size are merged.
 const FAN_IN: usize = if cfg!(test) { 4 } else { 16 };

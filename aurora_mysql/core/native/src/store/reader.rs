@@ -14,9 +14,9 @@ use super::record::{IndexPart, Record, join_entry, split_entry};
 use super::scan::{KeyRange, MAX_RESULT_BYTES, ScanCost};
 use super::trees::Tree;
 use super::{Store, Table, page_waits, undo};
-use crate::error::{Error, Result};
-use crate::ids::Lsn;
-use crate::key;
+use crate::base::error::{Error, Result};
+use crate::base::ids::Lsn;
+use crate::values::key;
 
 /// A reader declines beyond this limit, because flushes wait while it is open.
 const MAX_ENTRIES: usize = 200_000;

@@ -10,8 +10,8 @@ use super::memtable::{Memtable, find_visible};
 use super::reader::{Read, Stop};
 use super::record::Bytes;
 use super::trees::Tree;
-use crate::ids::Lsn;
-use crate::inline_key::InlineKey;
+use crate::base::ids::Lsn;
+use crate::values::inline_key::InlineKey;
 
 /// A walk copies this many keys at first, and then twice as many each time, up to the second number.
 const FIRST_KEYS: usize = 4;

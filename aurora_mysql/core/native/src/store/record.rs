@@ -12,21 +12,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use super::entry_buffer::EntryBuffer;
+use crate::base::error::{Error, Result};
 use crate::collation::Collation;
-use crate::error::{Error, Result};
-use crate::inline_key::InlineKey;
 use crate::inverted::Splitter;
-use crate::key;
-use crate::value::{Kind, MAX_ROW_BYTES, Value, Values};
+use crate::values::inline_key::InlineKey;
+use crate::values::key::{self, MAX_SORT_KEY_BYTES};
+use crate::values::{Kind, MAX_ROW_BYTES, Value, Values};
 
 const DELETED: u8 = 1;
 const OVERSIZED: u8 = 2;
 /// The record comes from the table's initial load, not from a commit.
 const LOADED: u8 = 4;
 const KEY_LIST: u16 = u16::MAX;
-
-/// Strings whose sort keys agree in this many bytes are in the order of their primary keys.
-pub const MAX_SORT_KEY_BYTES: usize = 512;
 
 pub type Bytes = Arc<[u8]>;
 

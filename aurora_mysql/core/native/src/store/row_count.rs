@@ -6,8 +6,8 @@
 use super::page_waits::catch_miss;
 use super::record::Record;
 use super::{Store, Table};
-use crate::error::Result;
-use crate::inline_key::InlineKey;
+use crate::base::error::Result;
+use crate::values::inline_key::InlineKey;
 
 pub struct RowCount {
     rows: i64,

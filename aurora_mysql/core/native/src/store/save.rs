@@ -16,9 +16,9 @@ use super::partitions::{DROPPED, TreeId};
 use super::record::Schema;
 use super::writer::append;
 use super::{Store, Table};
-use crate::error::{Error, Result};
-use crate::ids::Lsn;
-use crate::panics;
+use crate::base::error::{Error, Result};
+use crate::base::ids::Lsn;
+use crate::context::panics;
 
 /// The first tree has a `Summary` under the empty key, and Python's note on each table under the table's number. The
 /// second has the memtables' records, under that number and their primary keys.

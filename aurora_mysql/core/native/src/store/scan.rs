@@ -2,10 +2,10 @@
 
 use super::reader::{Entry, Read, Reader};
 use super::{Store, Table};
-use crate::error::Result;
-use crate::ids::Lsn;
-use crate::key;
-use crate::rows::RowSet;
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
+use crate::values::key;
+use crate::values::rows::RowSet;
 
 /// A scan declines if it would have to keep more.
 pub const MAX_RESULT_BYTES: usize = 8 << 20;

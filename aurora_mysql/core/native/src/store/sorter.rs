@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::entry_buffer::EntryBuffer;
-use crate::error::{Error, Result};
+use crate::base::error::{Error, Result};
 use crate::spill::file::SpillFile;
 
 const BLOCK_BYTES: usize = if cfg!(test) { 256 } else { 128 << 10 };

@@ -7,16 +7,17 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::Instant;
 
+use super::Store;
 use super::bulk_writes::BulkWrites;
 use super::definition::{Definition, History, IndexId};
 use super::estimates::EstimateCache;
 use super::memtable::{Memtable, Version};
 use super::partitions::TreeId;
 use super::record::{Record, Schema};
-use crate::bloom::BloomFilter;
-use crate::error::Result;
-use crate::ids::Lsn;
-use crate::inline_key::InlineKey;
+use crate::base::bloom::BloomFilter;
+use crate::base::error::Result;
+use crate::base::ids::Lsn;
+use crate::values::inline_key::InlineKey;
 
 /// A background thread releases a memtable's lock after this many rows, so that statements wait only briefly.
 pub const ROWS_PER_LOCK: usize = 256;
@@ -160,4 +161,12 @@ impl Table {
 pub fn define_first(schema: Schema) -> Result<Definition> {
     let history = History::new(&schema);
     Definition::new(schema, history)
+}
+
+/// A table's committed rows as of an LSN.
+#[derive(Clone)]
+pub struct TableSnapshot {
+    pub store: Arc<Store>,
+    pub table: Arc<Table>,
+    pub lsn: Lsn,
 }

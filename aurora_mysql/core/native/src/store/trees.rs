@@ -11,8 +11,8 @@ use redb::{
 
 use super::entry_codec::EntryCodec;
 use super::partitions::{Partition, Partitions, TreeId};
-use crate::error::Result;
-use crate::key;
+use crate::base::error::Result;
+use crate::values::key;
 
 pub type Slice = &'static [u8];
 type BTree = ReadOnlyTable<Slice, Slice>;

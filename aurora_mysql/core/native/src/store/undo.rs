@@ -6,8 +6,8 @@
 use super::definition::IndexId;
 use super::partitions::TreeId;
 use super::trees::Tree;
-use crate::ids::Lsn;
-use crate::key;
+use crate::base::ids::Lsn;
+use crate::values::key;
 
 /// Old snapshots read a table in DuckDB once its undo trees have this size, or 1/N of the room that the file has left.
 pub const MAX_UNDO_BYTES: u64 = 1 << 30;

@@ -6,7 +6,7 @@ use redb::{ReadableTable, ReadableTableMetadata, TableDefinition, WriteTransacti
 
 use super::partitions::{MAX_PARTITIONS, Partition, Partitions, TreeId};
 use super::trees::Slice;
-use crate::error::Result;
+use crate::base::error::Result;
 
 pub type BTreeMut<'a> = redb::Table<'a, Slice, Slice>;
 /// A key and its value.

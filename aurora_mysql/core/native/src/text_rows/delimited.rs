@@ -3,7 +3,7 @@
 #![deny(clippy::indexing_slicing)]
 
 use super::{CellKind, TextRows};
-use crate::literals::resolve_escape;
+use crate::wire::literals::resolve_escape;
 
 /// The FIELDS and LINES clauses. An empty delimiter matches nothing.
 #[derive(Clone, Copy)]

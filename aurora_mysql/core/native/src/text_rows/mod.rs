@@ -5,9 +5,9 @@ pub mod values_list;
 
 use std::ops::Range;
 
-use crate::literals::parse;
-use crate::rows::{RowSet, RowSetBuilder};
-use crate::value::{Value, is_utf8};
+use crate::values::rows::{RowSet, RowSetBuilder};
+use crate::values::text::parse;
+use crate::values::{Value, is_utf8};
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum CellKind {

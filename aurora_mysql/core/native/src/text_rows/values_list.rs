@@ -14,9 +14,10 @@
 #![deny(clippy::indexing_slicing)]
 
 use super::{CellKind, TextRows};
-use crate::literal_kinds::{classify, format_bound_time};
-use crate::literals::{KIND_MARK, Query, parse, skip_comments, split_string, split_while};
-use crate::value::{Value, is_utf8};
+use crate::values::text::{parse, split_while};
+use crate::values::{Value, is_utf8};
+use crate::wire::literal_kinds::{classify, format_bound_time};
+use crate::wire::literals::{KIND_MARK, Query, skip_comments, split_string};
 
 /// The most forms of one column.
 const MAX_FORMS: usize = 32;

@@ -7,19 +7,20 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::dirty_reads::copy_uncommitted;
 use super::key_changes::Fate;
+use super::programs::{AssistedLinks, Caller};
 use super::shared::{Shared, State};
 use super::spilling::must_spill;
 use super::undo_log::WriteMark;
 use super::write_set::RowChange;
 use super::{Handle, Isolation, Options, Transaction};
-use crate::context::{Attempt, Declined, SessionFlags, TableSnapshot, require};
-use crate::ids::{Lsn, TableId};
-use crate::key::OrderedIndex;
+use crate::base::ids::{Lsn, TableId};
+use crate::context::{Attempt, Declined, SessionFlags, require};
 use crate::locks::gaps::{Insertion, KeyRange};
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::locks::{LockManager, Owner, Waiter, Waker};
-use crate::routine::links::{AssistedLinks, Caller};
+use crate::store::TableSnapshot;
+use crate::values::key::OrderedIndex;
 
 /// What is needed to undo or to repeat the statement that the core runs by itself.
 #[derive(Default)]

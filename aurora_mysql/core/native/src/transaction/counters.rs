@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 
 #[derive(Default)]
 pub struct Counter {

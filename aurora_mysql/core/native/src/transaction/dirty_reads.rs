@@ -5,10 +5,10 @@ use std::time::Instant;
 use super::shared::Shared;
 use super::table_writes::Search;
 use super::{Handle, Options, Transaction};
+use crate::base::ids::TableId;
 use crate::context::{Attempt, Declined, require};
-use crate::ids::TableId;
-use crate::key::END;
 use crate::locks::Owner;
+use crate::values::key::END;
 
 /// Python runs a query whose tables have more uncommitted rows, because each execution copies their keys.
 const MAX_COPIED_ROWS: usize = 1000;

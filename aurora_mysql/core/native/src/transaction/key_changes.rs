@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::ids::{Lsn, TableId};
+use crate::base::ids::{Lsn, TableId};
 
 pub const MAX_CHANGES: usize = 20_000;
 

@@ -11,6 +11,7 @@ mod dirty_reads;
 pub mod key_changes;
 #[cfg(test)]
 mod model_test;
+pub mod programs;
 pub mod shared;
 mod spilled_rows;
 pub mod spilling;
@@ -22,11 +23,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
+use crate::base::ids::{Lsn, TableId};
 use crate::context::{Attempt, Declined, require};
-use crate::ids::{Lsn, TableId};
-use crate::key::OrderedIndex;
 use crate::locks::Owner;
 use crate::locks::gaps::KeyRange;
+use crate::values::key::OrderedIndex;
 use context::StatementLog;
 use shared::{Shared, State, View};
 use table_writes::Search;

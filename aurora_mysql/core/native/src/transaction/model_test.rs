@@ -8,7 +8,7 @@ use super::table_writes::{Search, TableWrites};
 use super::undo_log::WriteMark;
 use super::write_set::{RowChange, WriteSet};
 use super::{Isolation, Options, Transaction};
-use crate::ids::{OwnerId, SessionId, TableId};
+use crate::base::ids::{OwnerId, SessionId, TableId};
 use crate::locks::Owner;
 use crate::locks::model_test::Random;
 

@@ -8,12 +8,12 @@ use std::time::Instant;
 use super::Handle;
 use super::counters::Counters;
 use super::key_changes::KeyChanges;
-use crate::context::{Attempt, Declined, TableSnapshot};
-use crate::ids::{Lsn, OwnerId, TableId};
+use crate::base::ids::{Lsn, OwnerId, TableId};
+use crate::context::{Attempt, Declined};
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
 use crate::locks::{LockManager, Owner, Waker};
-use crate::store::{Store, Table};
+use crate::store::{Store, Table, TableSnapshot};
 
 pub struct View {
     pub lsn: Lsn,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use super::table_writes::Search;
 use super::write_set::RowChange;
-use crate::bloom::KeyHash;
+use crate::base::bloom::KeyHash;
 use crate::spill::merge::Merge;
 use crate::spill::run::{Fields, Record, Run};
 use crate::spill::sort_buffer::SortBuffer;

@@ -14,7 +14,7 @@ use super::table_writes::{Slot, Written};
 use super::undo_log::{Image, UndoLog};
 use super::write_set::RowChange;
 use super::{Handle, SLICE};
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::spill::file::SpillFile;
 use crate::spill::run::{Fields, Run, RunBuilder};
 

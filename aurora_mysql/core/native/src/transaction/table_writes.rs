@@ -10,10 +10,10 @@ use std::ops::Bound::{Excluded, Included};
 use super::spilled_rows::{SpilledRows, decode_change};
 use super::undo_log::Undo;
 use super::write_set::RowChange;
-use crate::inline_key::InlineKey;
 use crate::spill::merge::Merge;
 use crate::spill::run::Record;
 use crate::store::record::Bytes;
+use crate::values::inline_key::InlineKey;
 
 /// The memory of a changed row apart from its images and its key, and that of an index entry.
 const ROW_OVERHEAD_BYTES: usize = 256;

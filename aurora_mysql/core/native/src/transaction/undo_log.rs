@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use super::table_writes::Slot;
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::store::record::Bytes;
 
 /// The log is not compacted for fewer bytes of new images.

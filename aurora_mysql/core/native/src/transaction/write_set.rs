@@ -8,7 +8,7 @@ use super::SLICE;
 use super::key_changes::{KeyChange, MAX_CHANGES};
 use super::table_writes::TableWrites;
 use super::undo_log::{Undo, UndoLog, WriteMark};
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::spill::drop_in_background;
 use crate::spill::file::SpillFile;
 use crate::store::record::Bytes;

@@ -12,11 +12,10 @@ use super::keys::Claims;
 use super::request::Request;
 use super::values::is_forbidden_null;
 use super::{Answer, Outcome, Writer};
+use crate::base::ids::TableId;
 use crate::context::Declined;
-use crate::exec::Row;
-use crate::ids::TableId;
 use crate::locks::mode::Mode;
-use crate::value::{Value, encode_values};
+use crate::values::{Row, Value, encode_values};
 
 const MAX_CASCADE_DEPTH: usize = 15;
 

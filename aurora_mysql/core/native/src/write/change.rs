@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::description::{Assignment, Event, Table, Timing};
+use super::description::{Assignment, Table};
 use super::ids::read_id;
 use super::keys::{Claims, changes_indexes, encode_identity, name_values};
 use super::request::Request;
 use super::{Input, Outcome, Writer, is_same, unless_skipped};
-use crate::exec::Row;
 use crate::locks::mode::Mode;
-use crate::value::{Value, encode_values};
+use crate::transaction::programs::{Event, Timing};
+use crate::values::{Row, Value, encode_values};
 
 impl<'a> Writer<'a> {
     /// Returns the table's row of an input row, as earlier rows with their cascades and triggers have left it.

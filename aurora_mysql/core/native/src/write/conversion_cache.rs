@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::to_value;
-use crate::value::{Value, encode_values};
+use crate::values::{Value, encode_values};
 
 const MAX_ENTRIES: usize = 10_000;
 const MAX_VALUE_BYTES: usize = 256;

@@ -7,9 +7,10 @@ use std::sync::{Arc, OnceLock};
 use serde::Deserialize;
 
 use super::storage::Storage;
+use crate::base::ids::TableId;
 use crate::exec::machine::Program;
 use crate::exec::plan::{Index, KeyPart};
-use crate::ids::TableId;
+use crate::transaction::programs::{Event, Timing};
 
 /// A value of the row executor. Its program takes some literals of the statement, and then some columns of the row.
 #[derive(Deserialize)]
@@ -145,21 +146,6 @@ pub enum Action {
     Restrict,
     Cascade,
     SetNull,
-}
-
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Timing {
-    Before,
-    After,
-}
-
-#[derive(Clone, Copy, PartialEq, Deserialize)]
-#[serde(rename_all = "UPPERCASE")]
-pub enum Event {
-    Insert,
-    Update,
-    Delete,
 }
 
 /// What a statement does to one table, for each of its input rows.

@@ -4,12 +4,10 @@ use super::description::{ForeignKey, Identity, Table};
 use super::request::Request;
 use super::{Outcome, Writer};
 use crate::context::Declined;
-use crate::exec::Row;
 use crate::exec::locking::name_row;
-use crate::key;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
-use crate::value::Value;
+use crate::values::{Row, Value, key};
 
 impl<'a> Writer<'a> {
     /// Returns whether two lists of values are equal in the referenced columns, so that 'Ann' can match 'ann'.

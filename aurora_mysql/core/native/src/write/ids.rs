@@ -4,7 +4,7 @@ use super::request::Request;
 use super::storage::Storage;
 use super::{Outcome, Writer, to_value};
 use crate::context::Declined;
-use crate::value::Value;
+use crate::values::Value;
 
 /// The most values that are reserved at a time if the number of rows is unknown.
 const MAX_RESERVED_IDS: u64 = 65_536;

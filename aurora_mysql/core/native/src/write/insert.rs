@@ -1,16 +1,16 @@
 //! Runs INSERT, REPLACE and ON DUPLICATE KEY UPDATE.
 
-use super::description::{Assignment, DefaultValue, Event, Timing};
+use super::description::{Assignment, DefaultValue};
 use super::ids::read_id;
 use super::keys::Claims;
 use super::request::Request;
 use super::values::{is_default, is_forbidden_null};
 use super::{Input, Outcome, Writer, is_same, unless_skipped};
-use crate::exec::Row;
+use crate::context::panics::inject;
 use crate::locks::mode::Mode;
 use crate::locks::name::Name;
-use crate::panics::inject;
-use crate::value::Value;
+use crate::transaction::programs::{Event, Timing};
+use crate::values::{Row, Value};
 
 /// A complete row. Its hidden key is NULL until it is written.
 #[derive(Clone, Copy)]

@@ -7,14 +7,13 @@ use bumpalo::Bump;
 use super::description::{Identity, Key, Lookup, Table, Unique};
 use super::request::Request;
 use super::{Outcome, Stop, Writer};
+use crate::base::ids::TableId;
 use crate::context::{Attempt, Declined};
+use crate::exec::MAX_WORK;
 use crate::exec::machine::{Execution, State};
 use crate::exec::plan::Index;
 use crate::exec::ranges::make_prefix_range;
-use crate::exec::{MAX_WORK, Row};
-use crate::ids::TableId;
 use crate::inverted::elements;
-use crate::key;
 use crate::locks::gaps::Insertion;
 use crate::locks::mode::Mode;
 use crate::locks::name::{Kind, Name};
@@ -23,7 +22,7 @@ use crate::transaction::SLICE;
 use crate::transaction::context::Grant;
 use crate::transaction::key_changes::KeyChange;
 use crate::transaction::write_set::RowChange;
-use crate::value::{Value, encode_values};
+use crate::values::{Row, Value, encode_values, key};
 
 /// After this many rows, a statement looks up the table's last key to save later lookups.
 const MIN_LOADED_ROWS: u64 = 16;

@@ -26,15 +26,15 @@ use std::task::Poll;
 
 use bumpalo::Bump;
 
+use crate::base::ids::TableId;
 use crate::context::Declined;
+use crate::exec::MAX_WORK;
 use crate::exec::machine::State;
-use crate::exec::{MAX_WORK, Row};
-use crate::ids::TableId;
-use crate::routine::links::Site;
 use crate::transaction::context::Context;
+use crate::transaction::programs::{Event, Site, Timing};
 use crate::transaction::undo_log::WriteMark;
-use crate::value::Value;
-use description::{Event, Plan, Table, Timing};
+use crate::values::{Row, Value};
+use description::{Plan, Table};
 use progress::Progress;
 use request::{EncodedRequest, Request};
 

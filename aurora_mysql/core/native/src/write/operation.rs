@@ -5,7 +5,7 @@ use super::insert::NewRow;
 use super::keys::Claims;
 use super::{Input, Outcome, Writer};
 use crate::context::Declined;
-use crate::exec::Row;
+use crate::values::Row;
 
 /// The first four take the input rows of the plan. The others take stored rows, unless they say otherwise.
 #[derive(Clone, Copy, serde::Deserialize)]

@@ -4,9 +4,8 @@ use super::insert::NewRow;
 use super::keys::Claims;
 use super::{Input, Mark, Outcome, Writer};
 use crate::context::Declined;
-use crate::exec::Row;
 use crate::locks::mode::Mode;
-use crate::value::Value;
+use crate::values::{Row, Value};
 
 impl<'a> Writer<'a> {
     /// Declines unless the session may write the table, even if the statement has no rows.

@@ -5,8 +5,7 @@
 use super::description::{Assignment, Source};
 use super::request::Request;
 use super::{Input, Outcome, Writer};
-use crate::exec::Row;
-use crate::value::{Value, Values};
+use crate::values::{Row, Value, Values};
 
 impl<'a> Writer<'a> {
     /// Returns the new rows of an INSERT's input row, one after the other.

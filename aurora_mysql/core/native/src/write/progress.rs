@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::ops::Range;
 
 use super::conversion_cache::ConversionCache;
+use crate::base::ids::TableId;
 use crate::context::Written;
-use crate::ids::TableId;
 use crate::locks::mode::Mode;
 
 #[derive(Default)]

@@ -1,11 +1,10 @@
 //! What the row writer can ask of Python. `sql/statements/row_writer/requests.py` has a method for each request.
 
-use super::description::{Event, Timing};
 use super::to_value;
-use crate::exec::Row;
-use crate::ids::TableId;
+use crate::base::ids::TableId;
 use crate::locks::mode::Mode;
-use crate::value::{Value, encode_values};
+use crate::transaction::programs::{Event, Timing};
+use crate::values::{Row, Value, encode_values};
 
 /// The name of the request whose argument is the pages that the operation has missed.
 pub const FETCH_PAGES: &str = "fetch_pages";

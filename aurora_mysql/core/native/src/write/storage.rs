@@ -4,14 +4,13 @@ use bumpalo::Bump;
 use serde::Deserialize;
 
 use crate::collation::{has_only_bytes_up_to, trim_spaces};
-use crate::exec::decimal::{Decimal, Rounding, to_double};
-use crate::exec::functions::strings::count_chars;
-use crate::exec::functions::{Zone, json_text};
-use crate::exec::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
-use crate::geometry;
+use crate::exec::functions::json_text;
 use crate::inverted::elements::ElementType;
-use crate::literal_kinds::split_decimal;
-use crate::value::{DAY_US, Value, is_utf8};
+use crate::values::decimal::{Decimal, Rounding, split_decimal, to_double};
+use crate::values::temporal::{SECOND_US, parse_time, to_date, to_microseconds, truncate};
+use crate::values::text::count_chars;
+use crate::values::zone::Zone;
+use crate::values::{DAY_US, Value, geometry, is_utf8};
 
 /// Python may round a longer decimal before it prints it.
 const MAX_TEXT_DIGITS: usize = 30;

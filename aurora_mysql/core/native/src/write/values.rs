@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use super::description::{Assignment, DefaultValue, Event, Expr, Source, Table, Timing};
+use super::description::{Assignment, DefaultValue, Expr, Source, Table};
 use super::ids::read_id;
 use super::request::Request;
 use super::{Input, Mark, Outcome, Writer};
+use crate::context::panics::{contain, inject};
 use crate::context::{Attempt, Declined};
-use crate::exec::Row;
 use crate::exec::machine::{Execution, Program, State, read_clock};
-use crate::panics::{contain, inject};
-use crate::value::{Value, Values};
+use crate::transaction::programs::{Event, Timing};
+use crate::values::{Row, Value, Values};
 
 impl<'a> Input<'a> {
     pub(super) fn get_mark(&self, at: usize) -> Mark {

@@ -177,5 +177,5 @@ def test_manual_and_core_use_the_same_names():
     _, python, duckdb = re.split(r"\| `(?:PYTHON|DUCKDB)_REASONS` key \|", (ROOT / "docs/query-insight.md").read_text())
     for table, reasons in ((python, PythonReason), (duckdb, DuckDbReason)):
         assert set(re.findall(r"^\| `(\w+)` \|", table.partition("\n\n")[0], re.MULTILINE)) == set(reasons)
-    source = (ROOT / "aurora_mysql/core/native/src/context.rs").read_text()
+    source = (ROOT / "aurora_mysql/core/native/src/context/mod.rs").read_text()
     assert set() < set(re.findall(r'Self::\w+ => "(\w+)"', source)) < set(PythonReason)

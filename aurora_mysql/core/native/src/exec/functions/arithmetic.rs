@@ -3,9 +3,9 @@
 use bumpalo::Bump;
 use serde::Deserialize;
 
-use crate::exec::decimal::{Decimal, Rounding, divide_units};
-use crate::value::Value;
-use crate::value::Value::{Float, Int};
+use crate::values::Value;
+use crate::values::Value::{Float, Int};
+use crate::values::decimal::{Decimal, Rounding, divide_units};
 
 /// The range of an integer result.
 #[derive(Clone, Copy, Deserialize)]

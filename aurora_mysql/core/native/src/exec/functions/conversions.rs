@@ -3,10 +3,11 @@
 use serde::Deserialize;
 
 use super::Environment;
-use crate::exec::decimal::{Decimal, Rounding, to_double};
-use crate::exec::temporal::{SECOND_US, format_datetime, format_time, parse_time, to_microseconds, truncate};
-use crate::value::Value::{Bytes, Date, DateTime, Float, Int, Null, Text, Time};
-use crate::value::{DAY_US, Value};
+use crate::values::Value::{Bytes, Date, DateTime, Float, Int, Null, Text, Time};
+use crate::values::decimal::{Decimal, Rounding, to_double};
+use crate::values::float_text::{format_double, format_float};
+use crate::values::temporal::{SECOND_US, format_datetime, format_time, parse_time, to_microseconds, truncate};
+use crate::values::{DAY_US, Value};
 
 /// A double has all integers of this many digits.
 const EXACT_DIGITS: usize = 15;
@@ -119,34 +120,4 @@ pub fn call<'a>(conversion: Conversion, arguments: &[Value<'a>], environment: &E
 fn round_fraction(time_us: i64, digits: u32, rounding: Rounding) -> i64 {
     let half_us = if rounding == Rounding::Nearest { SECOND_US / 10i64.pow(digits.min(6)) / 2 } else { 0 };
     truncate(time_us + half_us, digits)
-}
-
-pub fn format_float(number: f64) -> Option<String> {
-    place_point(&format!("{number:.5e}"))
-}
-
-pub fn format_double(number: f64) -> Option<String> {
-    // Of two equally close shortest forms, MySQL prints the even one. Rust does so only for a given precision.
-    let shortest = format!("{number:e}");
-    let precision = shortest.split_once('e')?.0.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    let even = format!("{number:.precision$e}");
-    place_point(if even.parse() == Ok(number) { &even } else { &shortest })
-}
-
-/// Rewrites scientific notation by MySQL's rules, which keep the exponent only for very large and small numbers.
-fn place_point(scientific: &str) -> Option<String> {
-    let (sign, magnitude) = scientific.split_at(scientific.starts_with('-').into());
-    let (mantissa, exponent) = magnitude.split_once('e')?;
-    let mantissa = mantissa.trim_end_matches('0').trim_end_matches('.');
-    let (digits, point) = (mantissa.replace('.', ""), exponent.parse::<isize>().ok()? + 1);
-    let places = point.unsigned_abs();
-    Some(if point < -14 || point >= digits.len().max(16) as isize {
-        format!("{sign}{mantissa}e{exponent}")
-    } else if point <= 0 {
-        format!("{sign}0.{}{digits}", "0".repeat(places))
-    } else if places >= digits.len() {
-        format!("{sign}{digits:0<places$}")
-    } else {
-        format!("{sign}{}.{}", &digits[..places], &digits[places..])
-    })
 }

@@ -4,36 +4,13 @@ use serde::Deserialize;
 use time::{Date, Month};
 
 use super::{Environment, date_format};
-use crate::exec::decimal::Decimal;
-use crate::exec::temporal::{SECOND_US, to_calendar, to_microseconds};
-use crate::value::EPOCH_JULIAN_DAY;
-use crate::value::Value::{DateTime, Int, Text, Time};
-use crate::value::{DAY_US, Value, is_calendar_day};
+use crate::values::Value::{DateTime, Int, Text, Time};
+use crate::values::decimal::Decimal;
+use crate::values::temporal::{SECOND_US, to_calendar, to_microseconds};
+use crate::values::{DAY_US, EPOCH_JULIAN_DAY, Value, is_calendar_day};
 
 /// TO_DAYS('1970-01-01')
 const EPOCH_DAYS: i64 = 719_528;
-
-/// A session's time zone.
-pub enum Zone {
-    Fixed { offset_s: i32 },
-    Named(tz::TimeZone),
-}
-
-impl Zone {
-    pub fn find_offset_us(&self, utc_us: i64) -> Option<i64> {
-        let offset_s = match self {
-            Self::Fixed { offset_s } => *offset_s,
-            Self::Named(zone) => zone.find_local_time_type(utc_us.div_euclid(SECOND_US)).ok()?.ut_offset(),
-        };
-        Some(i64::from(offset_s) * SECOND_US)
-    }
-
-    /// Returns the least and the greatest offset that a local time may have.
-    pub fn find_offsets_us(&self, local_us: i64) -> Option<(i64, i64)> {
-        let (before, after) = (self.find_offset_us(local_us - DAY_US)?, self.find_offset_us(local_us + DAY_US)?);
-        Some((before.min(after), before.max(after)))
-    }
-}
 
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]

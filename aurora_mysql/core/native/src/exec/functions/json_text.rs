@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::conversions::format_double;
-use crate::literals::{parse, split_while};
-use crate::value::is_utf8;
+use crate::values::float_text::format_double;
+use crate::values::is_utf8;
+use crate::values::text::{parse, split_while};
 
 /// Python normalizes a longer document on a thread. It may also have a key that is too long.
 pub const MAX_BYTES: usize = 65_535;

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::value::Value;
+use crate::values::Value;
 
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]

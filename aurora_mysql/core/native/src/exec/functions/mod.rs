@@ -3,23 +3,23 @@
 //! A function returns `None` for arguments that are unusual, or that need a warning or an error.
 
 mod arithmetic;
-pub mod conversions;
+mod conversions;
 mod date_format;
 mod dates;
-pub mod json;
+mod json;
 pub mod json_text;
 mod like;
 mod math;
+mod postgresql;
 mod spatial;
-pub mod strings;
+mod strings;
 
 use bumpalo::Bump;
 use serde::Deserialize;
 
-pub use self::dates::Zone;
 use crate::context::SessionResults;
-use crate::postgresql;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::zone::Zone;
 
 pub struct Environment<'a> {
     pub arena: &'a Bump,
@@ -48,7 +48,7 @@ pub enum Function {
     Json(json::Function),
     Spatial(spatial::Function),
     Session(SessionValue),
-    Postgresql(postgresql::functions::Function),
+    Postgresql(postgresql::Function),
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -83,7 +83,7 @@ impl Function {
             Self::Date(function) => dates::call(function, arguments, environment),
             Self::Json(function) => json::call(function, arguments, environment),
             Self::Spatial(function) => spatial::call(function, arguments, environment),
-            Self::Postgresql(function) => postgresql::functions::call(function, arguments, environment),
+            Self::Postgresql(function) => postgresql::call(function, arguments, environment),
             Self::Session(SessionValue::RowCount) => Some(Value::Int(environment.results.row_count?.into())),
             Self::Session(SessionValue::FoundRows) => Some(Value::Int(environment.results.found_rows?.into())),
             Self::Session(SessionValue::LastInsertId) => Some(Value::Int(environment.results.last_insert_id?.into())),

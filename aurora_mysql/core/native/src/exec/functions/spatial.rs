@@ -3,8 +3,8 @@
 use serde::Deserialize;
 
 use super::Environment;
-use crate::geometry::{self, Bounds, Extent, MULTIPOLYGON, POINT, POLYGON, Position};
-use crate::value::Value::{self, Bytes, Float, Int, Text};
+use crate::values::Value::{self, Bytes, Float, Int, Text};
+use crate::values::geometry::{self, Bounds, Extent, MULTIPOLYGON, POINT, POLYGON, Position};
 
 const WGS84_SRID: i128 = 4326;
 /// A larger geometry may exceed a limit of the Python body.

@@ -3,8 +3,9 @@
 use serde::Deserialize;
 
 use super::{Environment, like};
-use crate::value::Value;
-use crate::value::Value::{Bytes, Int, Null, Text};
+use crate::values::Value;
+use crate::values::Value::{Bytes, Int, Null, Text};
+use crate::values::text::{count_chars, find_offset};
 
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -45,19 +46,6 @@ pub enum Function {
     Unhex,
     /// Returns a text unless it has more bytes than the second argument.
     LimitLength,
-}
-
-fn starts_char(byte: u8) -> bool {
-    byte & 0xc0 != 0x80
-}
-
-pub fn count_chars(text: &[u8]) -> usize {
-    text.iter().filter(|&&byte| starts_char(byte)).count()
-}
-
-/// Returns the position of the byte that follows `count` characters.
-pub fn find_offset(text: &[u8], count: usize) -> usize {
-    (0..text.len()).filter(|&at| starts_char(text[at])).nth(count).unwrap_or(text.len())
 }
 
 /// Returns a count, or 0 for a negative one.

@@ -1,8 +1,8 @@
 //! Reads and builds the buffers of Arrow arrays, in which rows come from DuckDB, and go to DuckDB.
 
-use crate::exec::decimal::Decimal;
-use crate::key::with_canonical;
-use crate::value::{CALENDAR_DAYS, DAY_US, Kind, Value, is_utf8};
+use super::decimal::Decimal;
+use super::key::with_canonical;
+use super::{CALENDAR_DAYS, DAY_US, Kind, Value, is_utf8};
 
 /// `SCALE` in `catalog/values/wide_decimal.py`.
 pub const WIDE_SCALE: usize = 30;

@@ -9,8 +9,8 @@ use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Mutex, Once};
 
-use crate::context::{Attempt, Declined};
-use crate::value::Value;
+use super::{Attempt, Declined};
+use crate::values::Value;
 
 /// Only tests set this environment variable. See `inject`.
 const INJECTION_VARIABLE: &str = "AURORA_MYSQL_TEST_PANICS";

@@ -4,11 +4,12 @@
 
 use std::sync::Arc;
 
+use super::{CALENDAR_DAYS, DAY_US, EPOCH_JULIAN_DAY, IRREGULAR_BASE_DAY, Kind, Value, Values, YEAR_ZERO_DAY};
+use crate::base::error::{Error, Result};
 use crate::collation::Collation;
-use crate::error::{Error, Result};
-use crate::store::record::MAX_SORT_KEY_BYTES;
-use crate::value::{CALENDAR_DAYS, DAY_US, EPOCH_JULIAN_DAY, IRREGULAR_BASE_DAY, Kind, Value, Values, YEAR_ZERO_DAY};
 
+/// Strings whose sort keys agree in this many bytes are in the order of their primary keys.
+pub const MAX_SORT_KEY_BYTES: usize = 512;
 /// No encoded value starts with this byte, so `prefix + END` sorts after every key that starts with `prefix`.
 pub const END: u8 = 0xff;
 /// Sorts after all that follows a prefix of an entry, even the two bytes of length after the whole primary key.

@@ -3,17 +3,17 @@
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::Deserialize;
 
-use super::input::{check_float, format_uuid, make_timestamp, read_value};
-use super::output::{append_value, split_numeric};
-use super::{EPOCH_US, Type};
+use super::Environment;
 use crate::collation::trim_spaces;
-use crate::exec::decimal::{Decimal, Rounding, divide_units};
-use crate::exec::functions::Environment;
-use crate::exec::functions::json::list_children;
-use crate::exec::functions::strings::{count_chars, find_offset};
-use crate::exec::temporal::to_microseconds;
-use crate::value::Value;
-use crate::value::Value::{Float, Int, Null, Text};
+use crate::postgresql::input::{check_float, format_uuid, make_timestamp, read_value};
+use crate::postgresql::output::{append_value, split_numeric};
+use crate::postgresql::{EPOCH_US, Type};
+use crate::values::Value;
+use crate::values::Value::{Float, Int, Null, Text};
+use crate::values::decimal::{Decimal, Rounding, divide_units};
+use crate::values::json::list_children;
+use crate::values::temporal::to_microseconds;
+use crate::values::text::{count_chars, find_offset};
 
 /// A quotient has at least this many significant digits.
 const QUOTIENT_DIGITS: i32 = 16;

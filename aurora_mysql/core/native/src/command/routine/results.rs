@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, MAX_RESPONSE_BYTES, ResultSets, require};
-use crate::exec::Row;
 use crate::exec::output::Output;
-use crate::packet::HEADER_BYTES;
-use crate::panics::contain;
-use crate::session::protocol::{append_eof, append_packet};
+use crate::values::Row;
+use crate::wire::packet::HEADER_BYTES;
+use crate::wire::protocol::{append_eof, append_packet};
 
 const STATUS_MORE_RESULTS: u16 = 8;
 

@@ -2,7 +2,7 @@
 
 use bumpalo::Bump;
 
-use crate::value::Value;
+use super::Value;
 
 pub const MAX_SCALE: u32 = 30;
 
@@ -147,4 +147,17 @@ pub fn to_double(value: Value) -> Option<f64> {
         }
         _ => None,
     }
+}
+
+/// Splits a decimal into its sign, and the digits before and after its point. Returns `None` unless it is canonical.
+pub fn split_decimal(text: &[u8]) -> Option<(bool, &[u8], &[u8])> {
+    let digits = text.strip_prefix(b"-").unwrap_or(text);
+    let (whole, fraction) = match digits.iter().position(|&byte| byte == b'.') {
+        Some(point) => (&digits[..point], Some(&digits[point + 1..]).filter(|rest| !rest.is_empty())?),
+        None => (digits, &[][..]),
+    };
+    let is_negative = digits.len() < text.len();
+    let is_canonical = !matches!(whole, [] | [b'0', _, ..]) && whole.iter().chain(fraction).all(u8::is_ascii_digit);
+    let is_zero = whole.iter().chain(fraction).all(|&digit| digit == b'0');
+    (is_canonical && !(is_negative && is_zero)).then_some((is_negative, whole, fraction))
 }

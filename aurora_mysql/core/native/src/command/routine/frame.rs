@@ -6,8 +6,7 @@ use bumpalo::Bump;
 
 use super::code::{Code, Condition, Operation, Position};
 use crate::context::Tag;
-use crate::exec::Row;
-use crate::value::{Value, Values};
+use crate::values::{Row, Value, Values};
 
 /// An open cursor has all its rows, as in MySQL.
 pub struct Cursor {

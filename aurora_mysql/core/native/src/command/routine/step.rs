@@ -9,27 +9,12 @@ use serde::Deserialize;
 use super::code::Code;
 use super::frame::Frame;
 use super::results::ResultFormat;
+use crate::command::mysql::Command;
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, Tag, require};
-use crate::exec::Row;
-use crate::exec::functions::Zone;
-use crate::panics::contain;
-use crate::session::command::Command;
-use crate::value::{DAY_US, Value, Values, is_calendar_day};
+use crate::values::zone::Zone;
+use crate::values::{DAY_US, Row, Value, Values, is_calendar_day};
 use crate::write::storage::Storage;
-
-/// Says which plain reads take shared locks. A statement has a step for each case.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReadLocks {
-    None,
-    /// The subqueries of SET, IF and RETURN do, because a write has invoked the program.
-    Values,
-    /// SERIALIZABLE
-    All,
-}
-
-impl ReadLocks {
-    pub const CASES: [Self; 3] = [Self::None, Self::Values, Self::All];
-}
 
 #[derive(Deserialize)]
 pub struct Variable {

@@ -1,23 +1,11 @@
 //! Classifies literals and bound values by what a plan depends on, and converts bound values to literals.
 
-use crate::exec::temporal::format_datetime;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::decimal::split_decimal;
+use crate::values::temporal::format_datetime;
 
 /// A decimal with more digits on one side of the point has another kind.
 pub const SHORT_DECIMAL_DIGITS: usize = 10;
-
-/// Splits a decimal into its sign, and the digits before and after its point. Returns `None` unless it is canonical.
-pub fn split_decimal(text: &[u8]) -> Option<(bool, &[u8], &[u8])> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    let (whole, fraction) = match digits.iter().position(|&byte| byte == b'.') {
-        Some(point) => (&digits[..point], Some(&digits[point + 1..]).filter(|rest| !rest.is_empty())?),
-        None => (digits, &[][..]),
-    };
-    let is_negative = digits.len() < text.len();
-    let is_canonical = !matches!(whole, [] | [b'0', _, ..]) && whole.iter().chain(fraction).all(u8::is_ascii_digit);
-    let is_zero = whole.iter().chain(fraction).all(|&digit| digit == b'0');
-    (is_canonical && !(is_negative && is_zero)).then_some((is_negative, whole, fraction))
-}
 
 /// Returns the kind of a bound value, as `list_value_kinds` in `sql/parse/bound_values.py` does.
 pub fn classify(value: Value) -> Option<&'static str> {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::value::Values;
+use super::Values;
 
 /// The span of an entry that stands for no row, such as the before-image of an insertion.
 const ABSENT: Range<usize> = usize::MAX..usize::MAX;

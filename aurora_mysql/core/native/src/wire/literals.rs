@@ -9,8 +9,9 @@ use std::borrow::Cow;
 
 use bumpalo::Bump;
 
-use crate::literal_kinds::{SHORT_DECIMAL_DIGITS, classify, format_bound_time, format_hex, strip_sign};
-use crate::value::{Value, is_utf8};
+use super::literal_kinds::{SHORT_DECIMAL_DIGITS, classify, format_bound_time, format_hex, strip_sign};
+use crate::values::text::{count_while, parse, split_while};
+use crate::values::{Value, is_utf8};
 
 const MAX_INTEGER_DIGITS: usize = 18;
 const MAX_FRACTION_DIGITS: usize = 30;
@@ -243,20 +244,6 @@ fn find_savepoint_name(sql: &[u8]) -> Option<(usize, &[u8])> {
     // The only reserved words with a digit are INT1, FLOAT4 and the like.
     let is_numbered = name.iter().any(u8::is_ascii_digit) && !starts_with(name, "int") && !starts_with(name, "float");
     (is_word && is_numbered).then_some((start, name))
-}
-
-pub fn parse<T: std::str::FromStr>(text: &[u8]) -> Option<T> {
-    str::from_utf8(text).ok()?.parse().ok()
-}
-
-#[inline]
-fn count_while(text: &[u8], test: fn(&u8) -> bool) -> usize {
-    text.iter().position(|byte| !test(byte)).unwrap_or(text.len())
-}
-
-#[inline]
-pub fn split_while(text: &[u8], test: fn(&u8) -> bool) -> (&[u8], &[u8]) {
-    text.split_at(count_while(text, test))
 }
 
 #[inline]

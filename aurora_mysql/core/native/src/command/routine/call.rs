@@ -14,11 +14,10 @@ use super::links::{Links, find_read_locks};
 use super::results::{ResultFormat, ResultWriter};
 use super::run::Session;
 use crate::context::{Attempt, Declined, ResultSets, Written, require};
-use crate::exec::Row;
 use crate::exec::machine::{Execution, Program, State};
-use crate::session::protocol::STATUS_IN_TRANSACTION;
 use crate::transaction::context::Context;
-use crate::value::Value;
+use crate::values::{Row, Value};
+use crate::wire::protocol::STATUS_IN_TRANSACTION;
 
 /// The part of a session's state that only a client's CALL can change.
 pub struct Client {

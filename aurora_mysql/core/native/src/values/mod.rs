@@ -2,6 +2,18 @@
 //!
 //! The row store's file has encoded rows, so a change to the encoding needs a new `store::cipher::FORMAT_VERSION`.
 
+pub mod columns;
+pub mod decimal;
+pub mod float_text;
+pub mod geometry;
+pub mod inline_key;
+pub mod json;
+pub mod key;
+pub mod rows;
+pub mod temporal;
+pub mod text;
+pub mod zone;
+
 use bumpalo::Bump;
 
 /// The store keeps only the keys of a larger row, and DuckDB serves the row.
@@ -35,6 +47,9 @@ pub enum Value<'a> {
     /// A duration in microseconds.
     Time(i64),
 }
+
+/// A decoded row.
+pub type Row<'a> = &'a [Value<'a>];
 
 /// The storage type of a column.
 #[derive(Clone, Copy, Debug, PartialEq, serde::Deserialize)]

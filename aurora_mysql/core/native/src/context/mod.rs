@@ -1,10 +1,9 @@
 //! What a running statement knows about its session, and how it ends.
 
+pub mod panics;
+
 use std::any::Any;
 use std::sync::Arc;
-
-use crate::ids::Lsn;
-use crate::store::{Store, Table};
 
 /// An object of Python's that the core only passes back to it.
 pub type Tag = Arc<dyn Any + Send + Sync>;
@@ -65,14 +64,6 @@ pub type Attempt<T> = Result<T, Declined>;
 
 pub fn require(condition: bool, reason: Declined) -> Attempt<()> {
     if condition { Ok(()) } else { Err(reason) }
-}
-
-/// A table's committed rows as of an LSN.
-#[derive(Clone)]
-pub struct TableSnapshot {
-    pub store: Arc<Store>,
-    pub table: Arc<Table>,
-    pub lsn: Lsn,
 }
 
 /// The values of ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID(), as far as the core knows them.

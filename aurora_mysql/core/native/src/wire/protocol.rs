@@ -4,10 +4,10 @@
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 
+use super::packet::HEADER_BYTES;
 use crate::context::Written;
-use crate::exec::temporal::{to_date, to_microseconds};
-use crate::packet::HEADER_BYTES;
-use crate::value::Value;
+use crate::values::Value;
+use crate::values::temporal::{to_date, to_microseconds};
 
 pub const COM_QUERY: u8 = 0x03;
 pub const COM_PING: u8 = 0x0e;
@@ -195,7 +195,7 @@ fn append_integer(out: &mut Vec<u8>, number: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::literals::Query;
+    use crate::wire::literals::Query;
 
     const TYPES: &[u8] = b"\x03\0\xfe\0";
     const EXECUTE: &[u8] = b"\0\x01\0\0\0\0\x01\x03\0\xfe\0\x07\0\0\0\x02ab";

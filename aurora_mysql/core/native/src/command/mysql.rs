@@ -1,37 +1,24 @@
-//! A client's statement that the core runs by itself: a program, the writes for its rows, or both.
+//! A MySQL statement that the core runs by itself: a program, the writes for its rows, or both.
 
-use std::cell::RefCell;
 use std::sync::Arc;
-use std::task::{self, Poll, Waker};
 
 use bumpalo::Bump;
 use serde::Deserialize;
 
+use super::routine::links::Links;
+use super::routine::{append_computed, call_procedure, list_arguments};
+use super::{complete, find_rows, to_input, with_arena};
 use crate::collation::has_only_bytes_up_to;
+use crate::context::panics::contain;
 use crate::context::{Attempt, Declined, Outcome, Written, require};
-use crate::exec::Row;
-use crate::exec::cost::Consumer;
-use crate::exec::machine::{Execution, Program, State};
+use crate::exec::machine::Program;
 use crate::exec::output::Output;
-use crate::panics::contain;
-use crate::routine::links::Links;
-use crate::routine::{append_computed, call_procedure, list_arguments};
 use crate::transaction::MAX_ENDED_ROWS;
 use crate::transaction::context::Context;
-use crate::value::{Kind, Value};
+use crate::values::{Kind, Row, Value};
+use crate::write::Writer;
 use crate::write::description::Plan;
 use crate::write::progress::{Progress, describe_update};
-use crate::write::{self, Input, Stop, Writer};
-
-/// A thread frees its arena if a statement made it larger than this.
-const MAX_IDLE_ARENA_BYTES: usize = 4 << 20;
-/// A locking program is left to Python if its rows change during this many passes.
-const MAX_PASSES: usize = 4;
-
-thread_local! {
-    /// A stored program takes one for each level of its calls.
-    static ARENAS: RefCell<Vec<Bump>> = RefCell::default();
-}
 
 /// `sql/executor/commands.py` writes the JSON.
 #[derive(Deserialize)]
@@ -69,65 +56,6 @@ pub struct Command {
     pub expressions: Vec<Arc<Program>>,
     pub description: Description,
     pub links: Arc<Links>,
-}
-
-/// Runs an operation of a writer that has nobody to ask, and so never pauses.
-pub fn complete<T>(operation: impl Future<Output = write::Outcome<T>>) -> Attempt<T> {
-    match std::pin::pin!(operation).poll(&mut task::Context::from_waker(Waker::noop())) {
-        Poll::Ready(Ok(result)) => Ok(result),
-        Poll::Ready(Err(Stop::Declined(reason))) => Err(reason),
-        Poll::Ready(Err(Stop::Skipped)) | Poll::Pending => Err(Declined::Constraint),
-    }
-}
-
-pub fn to_input(values: Row) -> Input {
-    Input { values, ..Input::default() }
-}
-
-/// Lends one of the thread's arenas to a statement.
-pub fn with_arena<T>(run: impl FnOnce(&Bump) -> T) -> T {
-    let mut arena = ARENAS.with_borrow_mut(Vec::pop).unwrap_or_default();
-    let result = run(&arena);
-    if arena.allocated_bytes() <= MAX_IDLE_ARENA_BYTES {
-        arena.reset();
-        ARENAS.with_borrow_mut(|idle| idle.push(arena));
-    }
-    result
-}
-
-/// Runs a program. `exec/locking.rs` explains why a locking one may need several passes.
-pub fn find_rows<'a>(
-    program: &'a Program,
-    context: &'a Context<'a>,
-    arena: &'a Bump,
-    literals: Row<'a>,
-) -> Attempt<State<'a>> {
-    require(!program.should_skip(), Declined::ManyRows)?;
-    let open = if program.code.is_locking { Context::read_latest } else { Context::read };
-    let uncommitted = if program.code.is_locking { None } else { context.copy_uncommitted(&program.code.tables)? };
-    let dirty = uncommitted.as_ref().map(|copy| context.with_uncommitted(copy));
-    for pass in 0..MAX_PASSES {
-        let snapshots = program.code.tables.iter().map(|&table| open(context, table).map(Some));
-        let mut state = State::new(program, arena, literals, snapshots.collect::<Attempt<_>>()?);
-        context.has_new_locks.set(false);
-        if !program.code.is_locking {
-            state.start_budget(Consumer::Session);
-        }
-        while let Some(request) =
-            (Execution { state: &mut state, flags: context.flags, context: dirty.as_ref().or(Some(context)) }).run()?
-        {
-            require(request.call.is_none(), Declined::Value)?;
-            state.review()?;
-        }
-        program.record_success();
-        context.charge(state.work);
-        let first_lsn = state.snapshots.iter().flatten().map(|snapshot| snapshot.lsn).min();
-        let is_stable = !program.code.is_locking || (pass > 0 && !context.has_new_locks.get());
-        if is_stable || first_lsn.is_none_or(|lsn| lsn == context.get_visible_lsn()) {
-            return Ok(state);
-        }
-    }
-    Err(Declined::LockWait)
 }
 
 impl Command {

@@ -2,7 +2,7 @@
 
 use time::{Date, Month, UtcDateTime};
 
-use crate::value::{DAY_US, Value, is_calendar_day};
+use super::{DAY_US, Value, is_calendar_day};
 
 pub const SECOND_US: i64 = 1_000_000;
 const PATTERN: &[u8] = b"0000-00-00 00:00:00.000000";

@@ -8,7 +8,7 @@ use rustix::event::{EventfdFlags, eventfd};
 use rustix::io::Errno;
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-use crate::tls::TlsSession;
+use super::tls::TlsSession;
 
 /// The connection was reset, or has violated the TLS protocol.
 #[derive(PartialEq)]

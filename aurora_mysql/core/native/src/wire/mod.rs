@@ -1,0 +1,9 @@
+//! What travels between processes: sockets, TLS, MySQL's packets, the literals in a statement's text, and msgpack.
+
+pub mod literal_kinds;
+pub mod literals;
+pub mod msgpack;
+pub mod packet;
+pub mod protocol;
+pub mod socket;
+pub mod tls;
