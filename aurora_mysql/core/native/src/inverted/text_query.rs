@@ -6,6 +6,7 @@ use foldhash::HashMap;
 use serde::Deserialize;
 
 use super::words::{Tokenizer, WORD_CHARS, is_word_character, split_ngrams, split_words};
+use crate::base::error_numbers::{ER_PARSE_ERROR, HA_ERR_FTS_TOO_MANY_NESTED_EXP, HA_ERR_FTS_TOO_MANY_WORDS_IN_PHRASE};
 
 /// DuckDB passes a copy of the search string with each row.
 const MAX_SEARCH_BYTES: usize = 64 << 10;
@@ -57,7 +58,10 @@ pub struct Query {
 impl Query {
     pub fn parse(text: &str, mode: Mode, tokenizer: &Tokenizer) -> Result<Self, QueryError> {
         if text.len() > MAX_SEARCH_BYTES {
-            return Err(QueryError(191, "Too many words in a FTS phrase or proximity search".into()));
+            return Err(QueryError(
+                HA_ERR_FTS_TOO_MANY_WORDS_IN_PHRASE,
+                "Too many words in a FTS phrase or proximity search".into(),
+            ));
         }
         let mut parser = Parser { tokenizer, query: Self::default(), rest: text };
         parser.query.items = match (mode, tokenizer.ngram_size) {
@@ -173,12 +177,15 @@ impl<'a> Parser<'a> {
 
     fn refuse(&mut self, expected: &str) -> QueryError {
         let found = self.peek().map_or("$end".into(), |character| format!("'{character}'"));
-        QueryError(1064, format!("syntax error, unexpected {found}{expected}"))
+        QueryError(ER_PARSE_ERROR, format!("syntax error, unexpected {found}{expected}"))
     }
 
     fn parse_group(&mut self, depth: usize) -> Result<Vec<Item>, QueryError> {
         if depth > MAX_DEPTH {
-            return Err(QueryError(209, "Too many nested sub-expressions in a full-text search".into()));
+            return Err(QueryError(
+                HA_ERR_FTS_TOO_MANY_NESTED_EXP,
+                "Too many nested sub-expressions in a full-text search".into(),
+            ));
         }
         let mut items = Vec::new();
         while let Some(first) = self.peek().filter(|&first| first != ')' || depth == 0) {

@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyTuple;
 
+use crate::base::error_numbers::ER_INTERNAL_ERROR;
 use crate::context::panics;
 use crate::quarantine::{self, Identity};
 
@@ -44,7 +45,7 @@ impl StatementIdentity {
 
 /// Returns the MySQLError for a statement whose computation has panicked.
 pub fn make_panic_error(py: Python) -> PyErr {
-    let arguments = (1815, "the computation of a value failed, see the server's log");
+    let arguments = (ER_INTERNAL_ERROR, "the computation of a value failed, see the server's log");
     let error = py.import("aurora_mysql.errors").and_then(|errors| errors.call_method1("mysql_error", arguments));
     error.map_or_else(|failure| failure, PyErr::from_value)
 }

@@ -7,6 +7,7 @@ use pyo3::types::{PyByteArray, PyBytes, PyString};
 
 use super::UnstorableError;
 use super::convert::{borrow_simple, encode_value};
+use crate::base::error_numbers::ER_DATA_OUT_OF_RANGE;
 use crate::context::panics::contain;
 use crate::result::arrow::{Array, find_reader};
 use crate::result::{Column, EncodeError, PacketWriter, Result, ValueFormat};
@@ -20,7 +21,7 @@ impl From<EncodeError> for PyErr {
         };
         Python::attach(|py| {
             py.import("aurora_mysql.errors")
-                .and_then(|errors| errors.call_method1("mysql_error", (1690, type_name, "expression")))
+                .and_then(|errors| errors.call_method1("mysql_error", (ER_DATA_OUT_OF_RANGE, type_name, "expression")))
                 .map_or_else(|failure| failure, Self::from_value)
         })
     }

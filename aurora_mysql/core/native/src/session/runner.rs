@@ -14,6 +14,7 @@ use super::statement::{Action, Statement, StatementCache};
 use super::statistics::Record;
 use super::waits::run_or_wait;
 use super::{Core, postgresql};
+use crate::base::error_numbers::{ER_LOCK_DEADLOCK, ER_LOCK_WAIT_TIMEOUT, ER_QUERY_INTERRUPTED};
 use crate::base::ids::{Lsn, SessionId};
 use crate::command::mysql::Command;
 use crate::context::panics::contain;
@@ -82,10 +83,11 @@ pub enum Wait {
 
 /// Why a lock wait has ended its statement. The values are MySQL's error numbers.
 #[derive(Clone, Copy)]
+#[repr(u16)]
 pub enum WaitError {
-    Timeout = 1205,
-    Deadlock = 1213,
-    Killed = 1317,
+    Timeout = ER_LOCK_WAIT_TIMEOUT,
+    Deadlock = ER_LOCK_DEADLOCK,
+    Killed = ER_QUERY_INTERRUPTED,
 }
 
 /// A statement, and the literals that a command gives it.

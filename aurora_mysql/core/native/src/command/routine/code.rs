@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use serde::Deserialize;
 
+use crate::base::error_numbers::{ER_SP_FETCH_NO_DATA, WARN_DATA_TRUNCATED};
+
 pub type Position = usize;
 
 #[derive(Deserialize)]
@@ -82,11 +84,11 @@ pub struct Condition {
 
 impl Condition {
     pub fn rounding() -> Self {
-        Self { level: "Note".into(), errno: 1265, sqlstate: "01000".into(), message: Vec::new() }
+        Self { level: "Note".into(), errno: WARN_DATA_TRUNCATED.into(), sqlstate: "01000".into(), message: Vec::new() }
     }
 
     pub fn no_data(level: &str) -> Self {
-        Self { level: level.into(), errno: 1329, sqlstate: "02000".into(), message: Vec::new() }
+        Self { level: level.into(), errno: ER_SP_FETCH_NO_DATA.into(), sqlstate: "02000".into(), message: Vec::new() }
     }
 }
 
