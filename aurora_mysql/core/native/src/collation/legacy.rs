@@ -1,5 +1,8 @@
 //! The collations that give each character of a legacy character set one weight (`catalog/collations/legacy/`).
 
+use super::code_points::{append_code_point, visit_code_points};
+use super::trim_spaces;
+
 const CODE_POINT_BITS: u32 = 21;
 /// Starts the weight of a character that the character set lacks, so that it equals no other and sorts last.
 const FOREIGN: [u8; 4] = [0xff; 4];
@@ -12,8 +15,8 @@ pub struct RunTable {
 }
 
 impl RunTable {
-    fn get(&self, character: char) -> Option<u64> {
-        let key = i64::from(u32::from(character));
+    fn get(&self, code: u32) -> Option<u64> {
+        let key = i64::from(code);
         let run = self.starts.partition_point(|&start| start <= key).checked_sub(1)?;
         (key - self.starts[run] < *self.lengths.get(run)?).then_some((key + self.offsets.get(run)?) as u64)
     }
@@ -27,30 +30,42 @@ pub struct TableCollation {
 }
 
 impl TableCollation {
-    pub fn compute_equality_key(&self, text: &str) -> String {
-        let mut key: String = text.chars().flat_map(|character| self.fold(character)).flatten().collect();
-        key.truncate(key.trim_end_matches(' ').len());
-        key
+    pub fn append_equality_key(&self, key: &mut Vec<u8>, text: &[u8]) {
+        let start = key.len();
+        visit_code_points(text, |code| self.fold(code).into_iter().flatten().for_each(|it| append_code_point(key, it)));
+        key.truncate(start + trim_spaces(&key[start..]).len());
     }
 
-    pub fn append_sort_key(&self, key: &mut Vec<u8>, text: &str) {
-        let is_space = |character| character <= '\u{ff}' && self.fold(character) == [None, Some(' ')];
-        let mut weights = Vec::with_capacity(text.len());
-        for character in text.trim_end_matches(is_space).chars() {
-            match self.weights.get(character) {
+    pub fn append_sort_key(&self, key: &mut Vec<u8>, text: &[u8]) {
+        // Some collations give a no-break space, for example, the weight of a space.
+        key.extend(self.weigh(text, |code| code <= 0xff && self.fold(code) == [None, Some(b' '.into())]));
+    }
+
+    /// Returns the weights of all characters, including trailing spaces.
+    pub fn compute_weight_string(&self, text: &[u8]) -> Vec<u8> {
+        self.weigh(text, |_| false)
+    }
+
+    /// Returns the weights of a string without the padding at its end.
+    fn weigh(&self, text: &[u8], is_padding: impl Fn(u32) -> bool) -> Vec<u8> {
+        let (mut weights, mut end) = (Vec::with_capacity(text.len()), 0);
+        visit_code_points(text, |code| {
+            match self.weights.get(code) {
                 Some(weight) => weights.extend(&weight.to_be_bytes()[(weight.leading_zeros() as usize / 8).min(7)..]),
-                None => weights.extend(FOREIGN.iter().chain(&u32::from(character).to_be_bytes()[1..])),
+                None => weights.extend(FOREIGN.iter().chain(&code.to_be_bytes()[1..])),
             }
-        }
-        key.extend(if self.is_thai { reorder_thai(&weights) } else { weights });
+            if !is_padding(code) {
+                end = weights.len();
+            }
+        });
+        weights.truncate(end);
+        if self.is_thai { reorder_thai(&weights) } else { weights }
     }
 
-    fn fold(&self, character: char) -> [Option<char>; 2] {
-        let Some(folded) = self.folds.as_ref().and_then(|folds| folds.get(character)) else {
-            return [None, Some(character)];
-        };
+    fn fold(&self, code: u32) -> [Option<u32>; 2] {
+        let Some(folded) = self.folds.as_ref().and_then(|folds| folds.get(code)) else { return [None, Some(code)] };
         let (first, last) = ((folded >> CODE_POINT_BITS) as u32, (folded % (1 << CODE_POINT_BITS)) as u32);
-        [char::from_u32(first).filter(|_| first > 0), char::from_u32(last)]
+        [Some(first).filter(|_| first > 0), Some(last)]
     }
 }
 

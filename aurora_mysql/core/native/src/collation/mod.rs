@@ -1,13 +1,16 @@
 //! Computes the equality keys and sort keys of strings from the weight tables in `catalog/collations/`.
 //!
-//! Redo identifies rows by their equality keys, so these must be exactly those of Python's `collation_key`.
+//! Python calls this module too. Redo identifies rows by their equality keys, and the row store's file has both kinds,
+//! so no key may change.
 
+mod code_points;
 pub mod legacy;
 pub mod unicode;
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use code_points::{append_code_point, visit_code_points};
 use legacy::TableCollation;
 use unicode::Collator;
 
@@ -64,8 +67,8 @@ impl Collation {
         match &self.equality {
             (Rules::Bytes, _) => key.extend_from_slice(text),
             (_, ascii) if ascii.append(key, text) || text.is_empty() && self.has_empty_key() => {}
-            (Rules::Unicode(collator), _) => key.extend(collator.compute_equality_key(&decode(text)).bytes()),
-            (Rules::Legacy(table), _) => key.extend(table.compute_equality_key(&decode(text)).bytes()),
+            (Rules::Unicode(collator), _) => key.extend(collator.compute_equality_key(text).bytes()),
+            (Rules::Legacy(table), _) => table.append_equality_key(key, text),
             (Rules::Characters(replacements), _) => replace_characters(key, text, replacements),
         }
     }
@@ -76,9 +79,18 @@ impl Collation {
         match &self.order {
             (Rules::Bytes, _) => key.extend_from_slice(text),
             (_, ascii) if ascii.append(key, text) => {}
-            (Rules::Unicode(collator), _) => collator.append_sort_key(key, &decode(text)),
-            (Rules::Legacy(table), _) => table.append_sort_key(key, &decode(text)),
+            (Rules::Unicode(collator), _) => collator.append_sort_key(key, text),
+            (Rules::Legacy(table), _) => table.append_sort_key(key, text),
             (Rules::Characters(replacements), _) => replace_characters(key, text, replacements),
+        }
+    }
+
+    /// Returns MySQL's WEIGHT_STRING, or `None` if the collation sorts without a table of weights.
+    pub fn compute_weight_string(&self, text: &[u8]) -> Option<Vec<u8>> {
+        match &self.order.0 {
+            Rules::Unicode(collator) => Some(collator.compute_weight_string(text)),
+            Rules::Legacy(table) => Some(table.compute_weight_string(text)),
+            Rules::Bytes | Rules::Characters(_) => None,
         }
     }
 
@@ -120,17 +132,11 @@ impl Collation {
     }
 }
 
-fn decode(text: &[u8]) -> std::borrow::Cow<'_, str> {
-    String::from_utf8_lossy(text)
-}
-
 fn replace_characters(key: &mut Vec<u8>, text: &[u8], replacements: &HashMap<char, String>) {
-    for character in decode(text).chars() {
-        match replacements.get(&character) {
-            Some(replacement) => key.extend(replacement.bytes()),
-            None => key.extend(character.encode_utf8(&mut [0; 4]).bytes()),
-        }
-    }
+    visit_code_points(text, |code| match char::from_u32(code).and_then(|character| replacements.get(&character)) {
+        Some(replacement) => key.extend(replacement.bytes()),
+        None => append_code_point(key, code),
+    });
 }
 
 pub fn trim_spaces(text: &[u8]) -> &[u8] {

@@ -5,6 +5,8 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::code_points::split_at_surrogates;
+
 /// In equality keys, a weight that no character stands for is written as this private-use code point plus the weight.
 const UNSPELLED: u32 = 0x10_0000;
 /// The first weight of the pair that the Unicode collation algorithm computes for a character without an entry.
@@ -67,7 +69,16 @@ impl WeightTable {
     }
 
     /// Calls `visit` with the weights of each character and contraction.
-    fn visit_weights(&self, mut text: &str, mut visit: impl FnMut(&Levels)) {
+    fn visit_weights(&self, text: &[u8], mut visit: impl FnMut(&Levels)) {
+        for (run, surrogate) in split_at_surrogates(text) {
+            self.visit_characters(&run, &mut visit);
+            if let Some(code) = surrogate {
+                visit(&self.weigh(code));
+            }
+        }
+    }
+
+    fn visit_characters(&self, mut text: &str, visit: &mut impl FnMut(&Levels)) {
         let mut levels = Levels::default();
         while let Some(first) = text.chars().next() {
             levels.iter_mut().for_each(Vec::clear);
@@ -126,7 +137,7 @@ impl Collator {
 
     /// A primary weight of ASCII takes one even byte. Another takes an odd byte and the weight, and one more byte if it
     /// would end like a space, so that padding can be removed from the key.
-    pub fn append_sort_key(&self, key: &mut Vec<u8>, text: &str) {
+    pub fn append_sort_key(&self, key: &mut Vec<u8>, text: &[u8]) {
         let (levels, start) = (self.weigh(text), key.len());
         for weight in &levels[0] {
             match self.ascii_primaries.binary_search(weight) {
@@ -147,7 +158,7 @@ impl Collator {
         }
     }
 
-    pub fn compute_equality_key(&self, text: &str) -> String {
+    pub fn compute_equality_key(&self, text: &[u8]) -> String {
         let mut key = String::with_capacity(text.len());
         if self.table.levels == 1 {
             self.table.visit_weights(text, |levels| self.spell(&mut key, &levels[0]));
@@ -167,7 +178,14 @@ impl Collator {
         key
     }
 
-    fn weigh(&self, text: &str) -> Levels {
+    /// Returns the weights level by level, with a zero weight between the levels. An empty fourth level is left out.
+    pub fn compute_weight_string(&self, text: &[u8]) -> Vec<u8> {
+        let levels = self.weigh(text);
+        let count = self.table.levels.min(if levels[ASCII_LEVELS].is_empty() { ASCII_LEVELS } else { MAX_LEVELS });
+        levels[..count].join(&0).into_iter().flat_map(u16::to_be_bytes).collect()
+    }
+
+    fn weigh(&self, text: &[u8]) -> Levels {
         let mut all = Levels::default();
         self.table.visit_weights(text, |levels| all.iter_mut().zip(levels).for_each(|(all, part)| all.extend(part)));
         all

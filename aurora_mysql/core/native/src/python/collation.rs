@@ -1,4 +1,4 @@
-//! Builds collations from Python's weight tables.
+//! Builds collations from Python's weight tables, and computes keys for Python.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,11 +7,16 @@ use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyString};
 
-use super::quarantine::contain;
+use super::convert::{SURROGATES, to_object};
+use super::quarantine::make_panic_error;
 use crate::collation::legacy::{RunTable, TableCollation};
 use crate::collation::unicode::{self, Collator, Run};
 use crate::collation::{self, Rules};
-use crate::values::Kind;
+use crate::context::panics;
+use crate::values::{Kind, Value};
+
+/// Other threads get the GIL while a longer string is weighed.
+const MAX_BYTES_WITH_GIL: usize = 64 << 10;
 
 #[pyclass(frozen)]
 pub struct WeightTable(Arc<unicode::WeightTable>);
@@ -97,10 +102,10 @@ impl Collation {
         Self(Arc::new(collation::Collation::new(pads, max_byte, equality, order)))
     }
 
-    fn compute_equality_key<'py>(&self, py: Python<'py>, text: &str) -> PyResult<Bound<'py, PyString>> {
+    fn compute_equality_key<'py>(&self, text: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
         let mut key = Vec::new();
-        contain(py, || self.0.append_equality_key(&mut key, text.as_bytes()))?;
-        PyString::from_bytes(py, &key)
+        weigh(text, |text| self.0.append_equality_key(&mut key, text))?;
+        to_object(text.py(), Value::Text(&key))
     }
 
     fn is_ambiguous(&self, text: &str) -> bool {
@@ -108,10 +113,30 @@ impl Collation {
     }
 
     fn compute_sort_key<'py>(&self, text: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyBytes>> {
-        let (py, text, mut key) = (text.py(), text.to_string_lossy(), Vec::new());
-        contain(py, || self.0.append_sort_key(&mut key, text.as_bytes()))?;
-        Ok(PyBytes::new(py, &key))
+        let mut key = Vec::new();
+        weigh(text, |text| self.0.append_sort_key(&mut key, text))?;
+        Ok(PyBytes::new(text.py(), &key))
     }
+
+    fn compute_weight_string<'py>(&self, text: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyBytes>> {
+        let weights = weigh(text, |text| self.0.compute_weight_string(text))?;
+        Ok(PyBytes::new(text.py(), &weights.ok_or_else(|| PyValueError::new_err("the collation has no weights"))?))
+    }
+}
+
+/// Calls `compute` with the bytes of a string, which may have lone surrogates.
+fn weigh<T: Send>(text: &Bound<PyString>, compute: impl FnOnce(&[u8]) -> T + Send) -> PyResult<T> {
+    let py = text.py();
+    let encoded;
+    let data = match text.to_str() {
+        Ok(valid) => valid.as_bytes(),
+        Err(_) => {
+            encoded = text.call_method1("encode", SURROGATES)?.cast_into::<PyBytes>()?;
+            encoded.as_bytes()
+        }
+    };
+    let run = || panics::contain(|| compute(data));
+    if data.len() > MAX_BYTES_WITH_GIL { py.detach(run) } else { run() }.map_err(|_| make_panic_error(py))
 }
 
 pub fn parse_kind(name: &str) -> PyResult<Kind> {

@@ -13,7 +13,7 @@ use crate::context::Tag;
 use crate::values::{DAY_US, EPOCH_ORDINAL, Value, Values, is_calendar_day};
 
 /// The arguments that encode and decode a string with lone surrogates, which stand for invalid bytes in SQL text.
-const SURROGATES: (&str, &str) = ("utf-8", "surrogatepass");
+pub const SURROGATES: (&str, &str) = ("utf-8", "surrogatepass");
 
 struct Classes {
     decimal: Py<PyAny>,
