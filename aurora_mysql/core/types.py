@@ -9,9 +9,12 @@ from aurora_mysql.core._native import Plan, Routine, StatementCache, TextRows, T
 
 _Row = tuple[Any, ...]
 
-#: IS and IX precede locks on a table's rows. On a row, KS conflicts only with X, which deletions and changes of unique
-#: or referenced values take. U is for other changes of a row.
+#: The table in `native/src/locks/mode.rs` defines and explains the modes.
 LockMode = Literal["IS", "IX", "KS", "S", "U", "X"]
+#: The modes that let their owner change rows. The lock on the table that precedes them is IX.
+WRITE_MODES: frozenset[str] = frozenset(("IX", "U", "X"))
+#: The form in which a prepared XA transaction stores each mode.
+STORED_MODES: dict[str, LockMode] = {"IS": "IS", "KS": "IS", "IX": "IX", "U": "IX", "S": "S", "X": "X"}
 
 
 class SessionOptions(NamedTuple):

@@ -8,7 +8,8 @@ use crate::base::ids::TableId;
 
 pub const OWNERS: usize = 10;
 /// The rows and columns are in the order of `Mode::ALL`.
-const CONFLICTS: [&[u8; 6]; 6] = [b".....x", b"...xxx", b".....x", b".x..xx", b".x.xxx", b"xxxxxx"];
+const CONFLICTS: [&[u8; Mode::ALL.len()]; Mode::ALL.len()] =
+    [b".....x", b"...xxx", b".....x", b".x..xx", b".x.xxx", b"xxxxxx"];
 
 fn conflicts(one: Mode, other: Mode) -> bool {
     CONFLICTS[one as usize][other as usize] == b'x'

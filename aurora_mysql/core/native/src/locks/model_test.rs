@@ -51,7 +51,8 @@ impl World {
     }
 
     fn step(&mut self) {
-        let (owner, name, mode) = (self.random.below(OWNERS), self.random.below(NAMES), self.random.below(6));
+        let (owner, name, mode) =
+            (self.random.below(OWNERS), self.random.below(NAMES), self.random.below(Mode::ALL.len()));
         let (real, mode, table) = (self.identify(owner), Mode::ALL[mode], TableId(self.random.below(2) as u64));
         let waiter = Waiter { owner: real, written_rows: self.random.below(3), waker: Waker::Worker };
         // A session has one wait at a time. Meanwhile its other owners can only lose locks.

@@ -27,6 +27,12 @@ fn to_owner((id, session): Ids) -> Owner {
     Owner { session, id }
 }
 
+/// Returns the label of each mode, with those of its intention lock and its stored form.
+#[pyfunction]
+pub fn list_lock_modes() -> Vec<(&'static str, &'static str, &'static str)> {
+    Mode::ALL.map(|mode| (mode.label(), mode.intention().label(), mode.stored().label())).into()
+}
+
 pub fn parse_mode(label: &str) -> PyResult<Mode> {
     Mode::ALL.into_iter().find(|mode| mode.label() == label).ok_or_else(|| PyValueError::new_err("unknown lock mode"))
 }
