@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.operands import AggregateFunction
 from aurora_mysql.postgresql.bind.comparisons import NULL, TRUE, make_sort_key
 from aurora_mysql.postgresql.bind.scope import RowScope
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
@@ -33,7 +35,7 @@ def _bind(scope: RowScope, node: Node) -> Bound:
         value = Bound(tree.Case(value.type.sql_type, branches), value.type)
     distinct = (make_sort_key(value),) if node["aggdistinct"] else ()
 
-    def add(function: str, *order: OrderTerm) -> Expr:
+    def add(function: AggregateFunction, *order: OrderTerm) -> Expr:
         own = result.sql_type
         aggregate = tree.Aggregate(
             own, (value.expr,), block=scope.block, function=function, distinct=distinct, order=order
@@ -49,8 +51,8 @@ def _bind(scope: RowScope, node: Node) -> Bound:
         return Bound(add("first", OrderTerm(key, key, _EXTREMES[name])), result._replace(typmod=value.type.typmod))
     if name == "sum" and value.type.family in ("int", "numeric", "double"):
         total = Bound(add("sum"), result)
-        return cast(total, result, {"postgresql": {"integer": "int8"}}) if result.family == "int" else total
+        return cast(total, result, opcodes.Postgresql.integer("int8")) if result.family == "int" else total
     if name == "avg" and value.type.family in ("int", "numeric"):
         operands = add("sum"), add("count")
-        return Bound(tree.Call(result.sql_type, operands, opcode={"postgresql": "divide_numerics"}), result)
+        return Bound(tree.Call(result.sql_type, operands, opcode=opcodes.Postgresql.DIVIDE_NUMERICS), result)
     raise NoOpcode

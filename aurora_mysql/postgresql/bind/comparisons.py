@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
 from aurora_mysql.sql.bound_tree import tree
@@ -22,7 +24,7 @@ _COMPARABLE = (
 
 
 def negate(condition: Expr) -> Expr:
-    return tree.Call(types.BOOL, (condition,), opcode={"logic": "not"})
+    return tree.Call(types.BOOL, (condition,), opcode=opcodes.Logic.NOT)
 
 
 def test_null(value: Expr) -> Expr:
@@ -44,7 +46,7 @@ def get_collation(values: Sequence[Bound]) -> str | None:
 def _rank(value: Bound) -> Expr:
     if value.type.family != "enum":
         return value.key
-    return tree.Call(types.INT, (value.expr, *list_labels(value)), opcode={"postgresql": "rank"})
+    return tree.Call(types.INT, (value.expr, *list_labels(value)), opcode=opcodes.Postgresql.RANK)
 
 
 def _test_equality(values: Sequence[Bound], test: Callable[[str | None], Expr]) -> Expr:
@@ -54,7 +56,7 @@ def _test_equality(values: Sequence[Bound], test: Callable[[str | None], Expr]) 
     return tree.And(types.BOOL, tuple(map(test, [exact, *sorted(map(str, others))]))) if others else test(exact)
 
 
-def compare(operator: str, left: Bound, right: Bound) -> Expr:
+def compare(operator: ComparisonOperator, left: Bound, right: Bound) -> Expr:
     sides = left.key, right.key
     if operator == "=":
         return _test_equality(
@@ -84,4 +86,4 @@ def make_sort_key(value: Bound) -> Expr:
     collation, key = get_collation((value,)), _rank(value)
     if collation is None or key.type.collation in (None, collation):
         return key
-    return tree.Call(value.type.sql_type, (key,), opcode={"convert": {"text": 0}})
+    return tree.Call(value.type.sql_type, (key,), opcode=opcodes.Convert.text(0))

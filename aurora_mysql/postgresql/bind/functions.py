@@ -6,6 +6,7 @@ import datetime as dt
 import struct
 from collections.abc import Sequence
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind.comparisons import compare, negate
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
@@ -27,12 +28,13 @@ _CASTS = ("int2", "int4", "int8", "numeric", "float4", "float8", "text", "varcha
 #: The families whose text the core prints and reads as PostgreSQL does.
 _PRINTED = ("text", "bool", "int", "numeric", "real", "double", "uuid", "enum", "json", "jsonb", *_TIMES)
 _SPACE = tree.Constant(sql_types.STRING, value=" ")
+_ADD_MONTHS, _ADD_MICROSECONDS = opcodes.Date.add_months(1), opcodes.Date.add_microseconds(1)
 
 
 def generate_uuid(binding: Binding) -> Bound:
     own = binding.find_type(types.UUID)
     volatile = tree.Random(sql_types.DOUBLE)  # with this operand, each row gets a value of its own
-    return Bound(tree.Call(own.sql_type, (volatile,), opcode={"postgresql": "random_uuid"}), own)
+    return Bound(tree.Call(own.sql_type, (volatile,), opcode=opcodes.Postgresql.RANDOM_UUID), own)
 
 
 def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
@@ -41,14 +43,14 @@ def _call(name: str, args: Sequence[Bound], result: ValueType) -> Bound:
         raise NoOpcode
     value = Bound(tree.Call(result.sql_type, tuple(arg.expr for arg in args), opcode=opcode), result)
     return (
-        cast(value, result, {"postgresql": {"integer": result.name}})
+        cast(value, result, opcodes.Postgresql.integer(result.describe()))
         if result.oid in (types.INT2, types.INT4)
         else value
     )
 
 
 def _trim_end(text: Expr) -> Expr:
-    return tree.Cast(text.type, (text, _SPACE), opcode={"string": {"trim": [False, True]}})
+    return tree.Cast(text.type, (text, _SPACE), opcode=opcodes.String.trim(leading=False, trailing=True))
 
 
 def _convert(binding: Binding, value: Bound, target: ValueType) -> Bound:
@@ -58,11 +60,11 @@ def _convert(binding: Binding, value: Bound, target: ValueType) -> Bound:
         case "int", "int" if _count_bits(source) <= _count_bits(target):
             return cast(value, target)
         case "int" | "numeric" | "real" | "double" | "bool", "int":
-            return cast(value, target, {"postgresql": {"integer": target.name}})
+            return cast(value, target, opcodes.Postgresql.integer(target.describe()))
         case "int", "numeric":
-            return cast(value, target, {"convert": {"decimal": [sql_types.MAX_DIGITS, 0]}})
+            return cast(value, target, opcodes.Convert.decimal(sql_types.MAX_DIGITS, 0))
         case "int" | "numeric", "real" | "double":
-            return cast(value, target, {"postgresql": {"recast": [source.name, target.name]}})
+            return cast(value, target, opcodes.Postgresql.recast(source.describe(), target.describe()))
         case ("real", "double") | ("char", "text"):
             return cast(value, target)
         case one, other if one in _TIMES and other in _TIMES:
@@ -81,12 +83,12 @@ def _apply_modifier(value: Bound, target: ValueType, nodes: Sequence[Node]) -> B
     typmod, *is_explicit = map(decode_constant, nodes)
     target = target._replace(typmod=int(str(typmod)))
     if target.family in ("text", "char") and (length := types.decode_length(target.typmod)):
-        fitted = cast(value, target, {"postgresql": {"fit_text": [length, is_explicit == ["t"]]}})
+        fitted = cast(value, target, opcodes.Postgresql.fit_text(length, is_explicit == ["t"]))
         return Bound(_trim_end(fitted.expr), target) if target.family == "char" else fitted
     if target.family == "numeric" and (digits := types.decode_precision(target.typmod)) and 0 <= digits[1] <= 30:
-        return cast(value, target, {"convert": {"decimal": digits}})
+        return cast(value, target, opcodes.Convert.decimal(*digits))
     if target.family in _TIMES[1:] and 0 <= target.typmod <= 6:
-        return cast(value, target, {"postgresql": {"fit_timestamp": target.typmod}})
+        return cast(value, target, opcodes.Postgresql.fit_timestamp(target.typmod))
     raise NoOpcode
 
 
@@ -107,7 +109,7 @@ def _bind_function(scope: RowScope, node: Node) -> Bound:
 def _match_pattern(name: str, text: Bound, pattern: Bound) -> Expr:
     if (text.type.family, pattern.type.family) != ("text", "text"):
         raise NoOpcode
-    operands, opcode = (text.expr, pattern.expr), {"string": {"like": name.endswith("*")}}
+    operands, opcode = (text.expr, pattern.expr), opcodes.String.like(name.endswith("*"))
     if name == "~~":
         return tree.PrefixMatch(sql_types.BOOL, operands, opcode=opcode, collation=COLLATION)
     matches = tree.Call(sql_types.BOOL, operands, opcode=opcode)
@@ -120,9 +122,9 @@ def _add_interval(binding: Binding, time: Bound, interval: Node, sign: int) -> B
     if time.type.family not in _TIMES[1:] or (has_calendar_units and binding.zone is not dt.UTC):
         raise NoOpcode
     expr = time.expr
-    for opcode, amount in (("add_months", months), ("add_microseconds", days * _DAY_US + time_us)):
+    for opcode, amount in ((_ADD_MONTHS, months), (_ADD_MICROSECONDS, days * _DAY_US + time_us)):
         operands = expr, tree.Constant(sql_types.INT, value=sign * amount)
-        expr = tree.Call(time.type.sql_type, operands, opcode={"date": {opcode: 1}})
+        expr = tree.Call(time.type.sql_type, operands, opcode=opcode)
     return Bound(expr, time.type)
 
 
@@ -134,7 +136,7 @@ def _bind_operator(scope: RowScope, node: Node) -> Bound:
         return _add_interval(binding, scope.bind(node["args"][0]), last, -1 if name == "-" else 1)
     args = scope.bind_all(node["args"])
     if name in COMPARISONS:
-        return Bound(compare(name, *args), result)
+        return Bound(compare(COMPARISONS[name], *args), result)
     return Bound(_match_pattern(name, *args), result) if name.strip("!*") == "~~" else _call(name, args, result)
 
 
@@ -152,7 +154,7 @@ def _bind_text_cast(scope: RowScope, node: Node) -> Bound:
     families = {value.type.family, target.family}
     if not families.issubset(_PRINTED) or ("timestamptz" in families and scope.binding.zone is None):
         raise NoOpcode
-    return check_label(cast(value, target, {"postgresql": {"recast": [value.type.name, target.name]}}))
+    return check_label(cast(value, target, opcodes.Postgresql.recast(value.type.describe(), target.describe())))
 
 
 def _bind_collate(scope: RowScope, node: Node) -> Bound:

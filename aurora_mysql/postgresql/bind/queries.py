@@ -9,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.postgresql.bind import conditions, functions, values
 from aurora_mysql.postgresql.bind.aggregates import bind_aggregate
 from aurora_mysql.postgresql.bind.comparisons import FALSE, NULL, TRUE, make_sort_key, negate, test_null
@@ -166,7 +167,7 @@ def _bind_count(scope: RowScope, node: Node | None) -> Expr | None:
         return None
     if any(find_outer_nodes(node)):
         raise NeedsDuckDB
-    return tree.Cast(INT, (scope.bind(node).expr,), opcode={"postgresql": "not_negative"})
+    return tree.Cast(INT, (scope.bind(node).expr,), opcode=opcodes.Postgresql.NOT_NEGATIVE)
 
 
 def _bind_item(scope: RowScope, node: Node) -> Join | Source:

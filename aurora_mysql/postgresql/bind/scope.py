@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from aurora_mysql.core.programs.postgresql import Parameter
 from aurora_mysql.postgresql.bind.value_types import UNREAD, Bound, NoOpcode, ValueType, find_type
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.scope import Scope
@@ -14,7 +15,6 @@ from aurora_mysql.postgresql.statement import Statement
 from aurora_mysql.postgresql.tree import Node
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.lower.rows.queries import compile_query
 from aurora_mysql.sql.plan.joins import AccessPlanner
@@ -39,7 +39,7 @@ class Binding:
     zone: dt.tzinfo | None
     handlers: Mapping[str, Handler]
     ask_mirror: Handler | None = None
-    parameters: list[Data] = field(default_factory=list)
+    parameters: list[Parameter] = field(default_factory=list)
     tables: list[TableSource] = field(default_factory=list)
     planner: AccessPlanner = field(default_factory=AccessPlanner)
 

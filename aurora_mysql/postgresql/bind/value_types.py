@@ -7,23 +7,25 @@ import json
 import zoneinfo
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from aurora_mysql.core._native import PostgresqlCodec
+from aurora_mysql.core.programs import postgresql as native
+from aurora_mysql.core.programs.postgresql import TypeName
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.mirror.builtins import Builtins
 from aurora_mysql.postgresql.mirror.column_types import COLLATION
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.lower.rows.assembler import Data, describe_zone
+from aurora_mysql.sql.lower.rows.assembler import describe_zone
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.type_rules import types as sql_types
 from aurora_mysql.sql.type_rules.types import SqlType
 
-UNREAD = "unread"
+UNREAD: Final = "unread"
 _UTC_NAMES = ("UTC", "Etc/UTC", "GMT")
 _TEXT = SqlType("string", collation=COLLATION)
 #: The name in `core/native/src/postgresql/mod.rs`, and the planner's type.
-_TYPES: dict[int, tuple[str, SqlType]] = {
+_TYPES: dict[int, tuple[TypeName | Literal["char"], SqlType]] = {
     types.BOOL: ("bool", sql_types.INT),
     types.INT2: ("int2", sql_types.INT),
     types.INT4: ("int4", sql_types.INT),
@@ -31,7 +33,9 @@ _TYPES: dict[int, tuple[str, SqlType]] = {
     types.NUMERIC: ("numeric", sql_types.decimal(sql_types.MAX_DIGITS, 0)),
     types.FLOAT4: ("float4", sql_types.DOUBLE),
     types.FLOAT8: ("float8", sql_types.DOUBLE),
-    **dict.fromkeys((types.TEXT, types.VARCHAR, types.UNKNOWN), ("text", _TEXT)),
+    types.TEXT: ("text", _TEXT),
+    types.VARCHAR: ("text", _TEXT),
+    types.UNKNOWN: ("text", _TEXT),
     types.BPCHAR: ("char", _TEXT),
     types.BYTEA: ("bytea", sql_types.BINARY),
     types.UUID: ("uuid", _TEXT),
@@ -41,7 +45,14 @@ _TYPES: dict[int, tuple[str, SqlType]] = {
     types.JSON: ("json", _TEXT),
     types.JSONB: ("jsonb", sql_types.JSON),
 }
-_LIST_ELEMENTS = (*types.INTEGERS, types.TEXT, types.VARCHAR, types.UUID)
+_LIST_ELEMENTS: dict[int, TypeName] = {
+    types.INT2: "int2",
+    types.INT4: "int4",
+    types.INT8: "int8",
+    types.TEXT: "text",
+    types.VARCHAR: "text",
+    types.UUID: "uuid",
+}
 #: The opaque types whose text doesn't depend on the session's settings, apart from arrays of `_LIST_ELEMENTS`.
 _CONSTANT_TEXTS = (types.TIME, types.INET, types.CIDR, types.MACADDR, types.TSVECTOR)
 _PSEUDO_TYPES = (types.RECORD, types.RECORD_ARRAY, types.VOID)
@@ -56,36 +67,36 @@ class ValueType(NamedTuple):
 
     oid: int
     typmod: int
-    name: str
+    name: TypeName | Literal["char"]
     family: str
     sql_type: SqlType
     labels: Sequence[str] = ()
     element_oid: int = 0
 
-    def describe(self, *, is_printed: bool = True) -> Data:
+    def describe(self, *, is_printed: bool = True) -> native.ValueType:
         """Return the core's `Type`. Raises NoOpcode for a printed char(n) whose padding is unknown."""
-        if self.family != "char":
+        if self.name != "char":
             return self.name
         if (length := types.decode_length(self.typmod)) is None and is_printed:
             raise NoOpcode
         return {"char": length or 0}
 
-    def describe_result(self) -> Data:
+    def describe_result(self) -> native.ValueType:
         """Return the core's `Type` for a value that a client receives. Raises NoOpcode."""
         if self.family == "opaque" and self.oid not in _CONSTANT_TEXTS and self.element_oid not in _LIST_ELEMENTS:
             raise NoOpcode
         return self.describe()
 
-    def describe_parameter(self) -> Data:
+    def describe_parameter(self) -> native.Parameter:
         """Return the core's `Parameter` for a value that a client sends. Raises NoOpcode."""
         if self.family == "opaque":
             raise NoOpcode
         return {"one": self.describe(is_printed=False)}
 
-    def describe_list(self) -> Data:
+    def describe_list(self) -> native.Parameter:
         if self.element_oid not in _LIST_ELEMENTS:
             raise NoOpcode
-        return {"list": _TYPES[self.element_oid][0]}
+        return {"list": _LIST_ELEMENTS[self.element_oid]}
 
 
 class Bound(NamedTuple):
@@ -123,6 +134,6 @@ def find_zone(name: str) -> dt.tzinfo | None:
 
 
 def make_codec(
-    inputs: Sequence[Data] = (), outputs: Sequence[Data] = (), zone: dt.tzinfo | None = None
+    inputs: Sequence[native.Parameter] = (), outputs: Sequence[native.ValueType] = (), zone: dt.tzinfo | None = None
 ) -> PostgresqlCodec:
     return PostgresqlCodec(json.dumps([inputs, outputs]), None if zone is None else describe_zone(zone))

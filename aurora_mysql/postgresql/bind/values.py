@@ -6,9 +6,13 @@ import datetime as dt
 import re
 import sys
 from functools import lru_cache
+from typing import Literal
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core._native import PostgresqlCodec
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
+from aurora_mysql.core.programs.postgresql import TypeName
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.bind.comparisons import NULL, list_labels
 from aurora_mysql.postgresql.bind.scope import Binding, Handler, RowScope
@@ -17,7 +21,7 @@ from aurora_mysql.postgresql.mirror.schema import Attribute
 from aurora_mysql.postgresql.translate.constants import DECODED_TYPES, decode_constant
 from aurora_mysql.postgresql.tree import CLIENT_PARAM, COLUMN_PARAM, Node
 from aurora_mysql.sql.bound_tree import tree
-from aurora_mysql.sql.bound_tree.tree import Expr, Opcode
+from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.type_rules.types import MAX_DIGITS, from_column_type
 
@@ -28,12 +32,12 @@ _PLAIN_LITERAL = re.compile(rb"'((?:[^']++|'')*+)'(?!\s*(?:'|--))")
 _CLOCK_TYPES = {0: types.DATE, 3: types.TIMESTAMPTZ, 4: types.TIMESTAMPTZ, 7: types.TIMESTAMP, 8: types.TIMESTAMP}
 
 
-def cast(value: Bound, target: ValueType, *opcodes: Opcode) -> Bound:
+def cast(value: Bound, target: ValueType, *conversions: Opcode) -> Bound:
     """Convert a value to another type by applying the opcodes in order."""
     expr = value.expr
-    for opcode in opcodes:
+    for opcode in conversions:
         expr = tree.Cast(target.sql_type, (expr,), opcode=opcode)
-    return Bound(expr, target, None if opcodes else value.column)
+    return Bound(expr, target, None if conversions else value.column)
 
 
 def check_label(value: Bound) -> Bound:
@@ -41,7 +45,7 @@ def check_label(value: Bound) -> Bound:
     if value.type.family != "enum":
         return value
     operands = value.expr, *list_labels(value)
-    return Bound(tree.Cast(value.type.sql_type, operands, opcode={"postgresql": "label"}), value.type)
+    return Bound(tree.Cast(value.type.sql_type, operands, opcode=opcodes.Postgresql.LABEL), value.type)
 
 
 def read_stored(binding: Binding, column: Column, attribute: Attribute, stored: Expr) -> Bound:
@@ -51,10 +55,10 @@ def read_stored(binding: Binding, column: Column, attribute: Attribute, stored: 
     if kind == "wide" or (own.family == "char" and column.type.name != "char"):
         raise NeedsDuckDB
     if own.family == "numeric" and kind == "string":
-        return cast(value, own, {"postgresql": {"recast": ["text", "numeric"]}})
+        return cast(value, own, opcodes.Postgresql.recast("text", "numeric"))
     if own.family == "numeric":
-        return cast(value, own, {"convert": {"decimal": [MAX_DIGITS, column.type.scale or 0]}})._replace(column=stored)
-    return cast(value, own, {"convert": {"text": 6}}) if kind == "time" else value
+        return cast(value, own, opcodes.Convert.decimal(MAX_DIGITS, column.type.scale or 0))._replace(column=stored)
+    return cast(value, own, opcodes.Convert.text(6)) if kind == "time" else value
 
 
 def write_stored(column: Column, value: Bound) -> Expr:
@@ -62,7 +66,7 @@ def write_stored(column: Column, value: Bound) -> Expr:
     if value.type.family == "char" and column.type.name != "char":
         raise NeedsDuckDB
     is_text = value.type.family == "numeric" and column.type.charset is not None
-    return cast(value, value.type, {"convert": {"text": 0}}).expr if is_text else value.expr
+    return cast(value, value.type, opcodes.Convert.text(0)).expr if is_text else value.expr
 
 
 def read_clock(binding: Binding, type_oid: int) -> Bound:
@@ -71,14 +75,14 @@ def read_clock(binding: Binding, type_oid: int) -> Bound:
 
 
 def convert_time(binding: Binding, value: Bound, type_oid: int) -> Bound:
-    source, opcodes = value.type.oid, list[Opcode]()
+    source, conversions = value.type.oid, list[Opcode]()
     if (source == types.TIMESTAMPTZ) != (type_oid == types.TIMESTAMPTZ) and binding.zone is not dt.UTC:
         if binding.zone is None:
             raise NoOpcode
-        opcodes.append({"date": "from_utc" if source == types.TIMESTAMPTZ else "to_utc"})
+        conversions.append(opcodes.Date.FROM_UTC if source == types.TIMESTAMPTZ else opcodes.Date.TO_UTC)
     if (source == types.DATE) != (type_oid == types.DATE):
-        opcodes.append({"convert": "date" if type_oid == types.DATE else "datetime"})
-    return cast(value, binding.find_type(type_oid), *opcodes)
+        conversions.append(opcodes.Convert.DATE if type_oid == types.DATE else opcodes.Convert.DATETIME)
+    return cast(value, binding.find_type(type_oid), *conversions)
 
 
 def _bind_column(scope: RowScope, node: Node) -> Bound:
@@ -93,7 +97,7 @@ def _bind_column(scope: RowScope, node: Node) -> Bound:
 
 
 @lru_cache(maxsize=32)
-def _get_reader(name: str) -> PostgresqlCodec:
+def _get_reader(name: TypeName | Literal["char"]) -> PostgresqlCodec:
     return make_codec([{"one": {"char": 0} if name == "char" else name}])
 
 
@@ -139,7 +143,7 @@ def _bind_keyword(scope: RowScope, node: Node) -> Bound:
     if node["op"] not in _CLOCK_TYPES:
         raise NoOpcode
     now = read_clock(scope.binding, _CLOCK_TYPES[node["op"]])
-    return now if node["typmod"] < 0 else cast(now, now.type, {"postgresql": {"fit_timestamp": node["typmod"]}})
+    return now if node["typmod"] < 0 else cast(now, now.type, opcodes.Postgresql.fit_timestamp(node["typmod"]))
 
 
 HANDLERS: dict[str, Handler] = {

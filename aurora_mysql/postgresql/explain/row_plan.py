@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.postgresql.explain.nodes import PlanNode, add_subplan, make_node
 from aurora_mysql.postgresql.lexer import quote_literal
 from aurora_mysql.postgresql.mirror.names import name_index, split_name
@@ -101,7 +103,10 @@ class RowPlanWriter(ExpressionWriter):
         match expr:
             case tree.Comparison(operator="<=>", operands=(value, tree.Constant(value=None))):
                 return f"({self._format(value)} IS NULL)"
-            case tree.Cast(opcode={"postgresql": _}) | tree.Call(opcode={"convert": _} | {"postgresql": "rank"}):
+            case (
+                tree.Cast(opcode=Opcode(family="postgresql"))
+                | tree.Call(opcode=Opcode(family="convert") | opcodes.Postgresql.RANK)
+            ):
                 return self._format(expr.operands[0])
             case tree.Constant(value=str() as text):
                 return quote_literal(text)

@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Self
 
 from aurora_mysql.core._native import PostgresqlCommand
+from aurora_mysql.core.programs import postgresql as native
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.postgresql.bind.mirror_values import Inputs, MirrorValues, ask_mirror
@@ -26,7 +27,6 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import RestartInDuckDB, Run
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.attempt import Attempt, Found
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.run.row_runner import try_run
@@ -37,13 +37,19 @@ MAX_BOUND_CHARS = 20_000
 _SEVERAL_ROWS = 1242
 
 
-def describe_command(binding: Binding, programs: Sequence[RowProgram], columns: Sequence[Data], action: Data) -> str:
+def describe_command(
+    binding: Binding, programs: Sequence[RowProgram], columns: Sequence[native.ValueType], action: native.Action
+) -> str:
     """Return the description of a command of the core. Raises NeedsDuckDB if its programs need the mirror."""
     if UNREAD in binding.parameters or any(program.needs_python for program in programs):
         raise NeedsDuckDB
-    return json.dumps(
-        {"parameters": binding.parameters, "columns": columns, "knows_zone": binding.zone is not None, "action": action}
-    )
+    description: native.Description = {
+        "parameters": binding.parameters,
+        "columns": columns,
+        "knows_zone": binding.zone is not None,
+        "action": action,
+    }
+    return json.dumps(description)
 
 
 class RowQuery:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.errors import unsupported
 from aurora_mysql.postgresql.lexer import quote_literal
@@ -14,7 +15,7 @@ from aurora_mysql.postgresql.translate.sort_keys import KEY_FUNCTIONS, encode_ar
 from aurora_mysql.postgresql.translate.values import Digits, Value, compose, parse_text, remove_time_zone
 from aurora_mysql.postgresql.tree import Node
 
-COMPARISONS = frozenset(("=", "<>", "<", "<=", ">", ">="))
+COMPARISONS: dict[str, ComparisonOperator] = {"=": "=", "<>": "<>", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 #: Equal values of these types, and of arrays of them, have the same text.
 _CANONICAL_TYPES = types.INTEGERS | types.DATETIMES | {types.BOOL, types.TEXT, types.VARCHAR, types.TIME, types.UUID}
 _CANONICAL_TYPES |= {types.INET, types.CIDR, types.MACADDR, types.TSVECTOR}

@@ -13,11 +13,12 @@ from collections.abc import Callable, Sequence
 from itertools import product
 from typing import NamedTuple
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.messages import BINARY
 from aurora_mysql.postgresql.translate.context import Precision, Translation
 from aurora_mysql.postgresql.translate.values import INTEGER_DIGITS, MAX_64_BIT_DIGITS, Digits, Value, is_ordinary_date
-from aurora_mysql.sql.bound_tree.tree import Opcode
 
 _MAX_EXACT_FLOAT_DIGITS = 15
 _MAX_PATTERN_WILDCARDS = 4
@@ -170,28 +171,28 @@ _FLOAT_PRODUCT = Rule(_IN_RESULT_TYPE.sql, "isfinite({result}) AND ({result} <> 
 _ADD_DAYS = Rule("{0} {name} CAST({1} AS INTEGER)", is_ordinary_date("{0}") + " AND {1} BETWEEN -999999 AND 999999")
 _TABLE = (
     # Arithmetic.
-    _Row("+", "int int", _IN_RESULT_TYPE, {"arithmetic": {"add": "signed"}}),
-    _Row("+", "numeric numeric", _compute_decimals, {"arithmetic": {"add": "signed"}}),
-    _Row("+", "double double", _FLOAT_SUM, {"arithmetic": {"add": "signed"}}),
-    _Row("-", "int int", _IN_RESULT_TYPE, {"arithmetic": {"subtract": "signed"}}),
-    _Row("-", "numeric numeric", _compute_decimals, {"arithmetic": {"subtract": "signed"}}),
-    _Row("-", "double double", _FLOAT_SUM, {"arithmetic": {"subtract": "signed"}}),
+    _Row("+", "int int", _IN_RESULT_TYPE, opcodes.Arithmetic.add("signed")),
+    _Row("+", "numeric numeric", _compute_decimals, opcodes.Arithmetic.add("signed")),
+    _Row("+", "double double", _FLOAT_SUM, opcodes.Arithmetic.add("signed")),
+    _Row("-", "int int", _IN_RESULT_TYPE, opcodes.Arithmetic.subtract("signed")),
+    _Row("-", "numeric numeric", _compute_decimals, opcodes.Arithmetic.subtract("signed")),
+    _Row("-", "double double", _FLOAT_SUM, opcodes.Arithmetic.subtract("signed")),
     _Row("+ -", "real real, real double, double real", _FLOAT_SUM),
-    _Row("*", "int int", _IN_RESULT_TYPE, {"arithmetic": {"multiply": "signed"}}),
-    _Row("*", "numeric numeric", _compute_decimals, {"arithmetic": {"multiply": "signed"}}),
-    _Row("*", "double double", _FLOAT_PRODUCT, {"postgresql": "multiply_floats"}),
-    _Row("/", "int int", Rule("CAST({0} AS BIGINT) // {1}"), {"arithmetic": {"integer_divide": "signed"}}),
-    _Row("/", "numeric numeric", opcode={"postgresql": "divide_numerics"}),
-    _Row("/", "double double", _FLOAT_PRODUCT, {"postgresql": "divide_floats"}),
+    _Row("*", "int int", _IN_RESULT_TYPE, opcodes.Arithmetic.multiply("signed")),
+    _Row("*", "numeric numeric", _compute_decimals, opcodes.Arithmetic.multiply("signed")),
+    _Row("*", "double double", _FLOAT_PRODUCT, opcodes.Postgresql.MULTIPLY_FLOATS),
+    _Row("/", "int int", Rule("CAST({0} AS BIGINT) // {1}"), opcodes.Arithmetic.integer_divide("signed")),
+    _Row("/", "numeric numeric", opcode=opcodes.Postgresql.DIVIDE_NUMERICS),
+    _Row("/", "double double", _FLOAT_PRODUCT, opcodes.Postgresql.DIVIDE_FLOATS),
     _Row("* /", "real real, real double, double real", _FLOAT_PRODUCT),
-    _Row("% mod", "int int", Rule("CAST({0} AS HUGEINT) % {1}"), {"arithmetic": "modulo"}),
-    _Row("% mod", "numeric numeric", opcode={"arithmetic": "modulo"}),
-    _Row("-", "int, real, double", _CALL, {"arithmetic": "negate"}),
-    _Row("-", "numeric", _keep_digits, {"arithmetic": "negate"}),
-    _Row("abs", "int, real, double", _CALL, {"arithmetic": {"abs": "signed"}}),
-    _Row("abs", "numeric", _keep_digits, {"arithmetic": {"abs": "signed"}}),
-    _Row("&", "int int", opcode={"arithmetic": "bit_and"}),
-    _Row("|", "int int", opcode={"arithmetic": "bit_or"}),
+    _Row("% mod", "int int", Rule("CAST({0} AS HUGEINT) % {1}"), opcodes.Arithmetic.MODULO),
+    _Row("% mod", "numeric numeric", opcode=opcodes.Arithmetic.MODULO),
+    _Row("-", "int, real, double", _CALL, opcodes.Arithmetic.NEGATE),
+    _Row("-", "numeric", _keep_digits, opcodes.Arithmetic.NEGATE),
+    _Row("abs", "int, real, double", _CALL, opcodes.Arithmetic.abs("signed")),
+    _Row("abs", "numeric", _keep_digits, opcodes.Arithmetic.abs("signed")),
+    _Row("&", "int int", opcode=opcodes.Arithmetic.BIT_AND),
+    _Row("|", "int int", opcode=opcodes.Arithmetic.BIT_OR),
     _Row("floor ceil ceiling", "double", _CALL),
     _Row("round numeric", "numeric, numeric int", _round_decimal),
     # Casts.
@@ -202,18 +203,18 @@ _TABLE = (
     _Row("text varchar", "int, numeric, char", Rule("{0}")),
     _Row("date timestamp timestamptz", "date, timestamp", Rule("{0}")),
     # Strings and JSON.
-    _Row("||", "text text", Rule("{0} || {1}"), {"string": "concat"}),
+    _Row("||", "text text", Rule("{0} || {1}"), opcodes.String.CONCAT),
     _Row("||", "text int, int text", Rule("{0} || {1}")),
     _Row("~~ !~~ ~~* !~~*", "text text, char text", _match_pattern),
-    _Row("length char_length", "text, char", Rule("length({0})"), {"string": "char_length"}),
-    _Row("length octet_length", "bytea", opcode={"string": "length"}),
-    _Row("lower", "text", Rule("lower({0})", _IS_ASCII), {"string": "lower"}),
-    _Row("upper", "text", Rule("upper({0})", _IS_ASCII), {"string": "upper"}),
+    _Row("length char_length", "text, char", Rule("length({0})"), opcodes.String.CHAR_LENGTH),
+    _Row("length octet_length", "bytea", opcode=opcodes.String.LENGTH),
+    _Row("lower", "text", Rule("lower({0})", _IS_ASCII), opcodes.String.LOWER),
+    _Row("upper", "text", Rule("upper({0})", _IS_ASCII), opcodes.String.UPPER),
     _Row("btrim", "text", Rule("trim({0}, ' ')")),
-    _Row("replace", "text text text", Rule("replace({0}, {1}, {2})"), {"string": "replace"}),
+    _Row("replace", "text text text", Rule("replace({0}, {1}, {2})"), opcodes.String.REPLACE),
     _Row("substring substr left right", "text int, text int int", _take_substring),
-    _Row("->", "jsonb text", opcode={"postgresql": {"member": False}}),
-    _Row("->>", "jsonb text", opcode={"postgresql": {"member": True}}),
+    _Row("->", "jsonb text", opcode=opcodes.Postgresql.member(False)),
+    _Row("->>", "jsonb text", opcode=opcodes.Postgresql.member(True)),
     # Dates.
     _Row("extract date_part", "text date, text timestamp", _extract_field),
     _Row("date_trunc", "text timestamp", _truncate_timestamp),

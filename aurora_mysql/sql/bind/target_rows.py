@@ -10,6 +10,7 @@ from typing import NamedTuple
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.clauses.cte import bind_with
 from aurora_mysql.sql.bind.clauses.from_clause import FromClause
@@ -129,7 +130,7 @@ def select_keys(
         limit=select.limit if applies_order else None,
     )
     if reads.limit is not None and select.offset is not None:
-        total = tree.Call(types.INT, (reads.limit, select.offset), opcode={"arithmetic": {"add": "signed"}})
+        total = tree.Call(types.INT, (reads.limit, select.offset), opcode=opcodes.Arithmetic.add("signed"))
         reads = replace(reads, limit=total)
     columns = [describe_item("", e) for e in items]
     query = BoundSelect(columns, reads, reads=reads, items=items, sources=select.sources, ctes=select.ctes, order=keys)

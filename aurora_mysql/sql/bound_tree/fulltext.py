@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.core.programs.operands import TextMode
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 
 
@@ -14,8 +15,7 @@ class BoundMatch(BoundExpr):
 
     table: Table
     index: Index
-    #: One of "natural", "boolean" and "expansion".
-    mode: str
+    mode: TextMode
     #: 0 for the parser of words.
     ngram_size: int
     #: The collation, the parser and the mode, as the UDFs take them.

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.bound_tree.queries import BoundQuery
@@ -34,7 +35,7 @@ class BoundConnective(BoundExpr):
 class BoundComparison(BoundExpr):
     """A comparison of two values or rows. The arguments alternate between the left side and the right side."""
 
-    operator: str
+    operator: ComparisonOperator
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -84,7 +85,7 @@ class BoundSubquery(BoundExpr):
     """A scalar "subquery", "exists", or a comparison of the arguments: "in_query", "any", "all" or "with_row"."""
 
     query: BoundQuery
-    operator: str = "="
+    operator: ComparisonOperator = "="
     #: Several rows are no error. A scalar subquery then warns, and a comparison holds if it does for one of them.
     allows_several: bool = False
     #: An enclosing expression may not need the value.

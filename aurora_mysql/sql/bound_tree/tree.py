@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from aurora_mysql.catalog.model import Index, Table
 from aurora_mysql.catalog.stored_programs import Routine
+from aurora_mysql.core.programs.opcodes import Opcode
+from aurora_mysql.core.programs.operands import AggregateFunction, ComparisonOperator, Ranking, TextMode
+from aurora_mysql.core.programs.searches import Terms
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.result import Value
@@ -21,8 +24,6 @@ if TYPE_CHECKING:
     from aurora_mysql.engine.transaction.transaction import Transaction
     from aurora_mysql.sql.context.services import InstanceServices
 
-#: A function of the row executor, as `core/native/src/exec/functions/` reads it from JSON.
-Opcode = Any
 #: The position of a derived table's hidden column that numbers its rows.
 ROW_NUMBER = -1
 
@@ -235,7 +236,7 @@ class CollationKey(Expr):
 class Comparison(Expr):
     """Compares two numbers, two dates, two times or two strings. Only character strings have a `collation`."""
 
-    operator: str
+    operator: ComparisonOperator
     collation: str | None = None
 
 
@@ -321,7 +322,7 @@ class TextSearch(Expr):
 
     table: Table
     index: Index
-    mode: str
+    mode: TextMode
     refusal: PythonFunction
 
 
@@ -331,14 +332,11 @@ class Relevance(Expr):
 
 
 class IndexLookup(NamedTuple):
-    """A search for `value` in an inverted index of the table that has `column`.
-
-    `terms` is one of the `Terms` of `core/native/src/exec/plan.rs`.
-    """
+    """A search for `value` in an inverted index of the table that has `column`."""
 
     column: Expr
     inverted: Index
-    terms: Opcode
+    terms: Terms
     value: Expr
 
 
@@ -364,10 +362,10 @@ class Block:
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Aggregate(Expr):
-    """Aggregates its operand. `function` is an `AggregateFunction` of `core/native/src/exec/plan.rs`."""
+    """Aggregates its operand."""
 
     block: Block
-    function: Opcode
+    function: AggregateFunction
     distinct: tuple[Expr, ...] = ()
     order: tuple[OrderTerm, ...] = ()
 
@@ -381,8 +379,9 @@ class RollupKey(Expr):
     is_flag: bool = False
 
 
-#: "Unbounded", "Peers", a number of rows, or the sort value at which a RANGE ends.
-FrameBound = str | int | Expr
+#: A number counts rows, and an expression is the sort value at which a RANGE ends.
+FrameBound = Literal["Unbounded", "Peers"] | int | Expr
+WindowName = Ranking | Literal["ntile", "lag", "lead", "nth_value", "last_value", "aggregate"]
 
 
 @dataclass(slots=True, eq=False, kw_only=True)
@@ -390,7 +389,7 @@ class WindowCall(Expr):
     """A window function with its operands, or else an `aggregate` over the frame."""
 
     block: Block
-    function: str
+    function: WindowName
     partition: tuple[Expr, ...]
     order: tuple[OrderTerm, ...]
     frame: tuple[FrameBound, FrameBound]

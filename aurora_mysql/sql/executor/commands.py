@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs.commands import Action, Description, Kind
 from aurora_mysql.engine.ordering import MAX_BYTES
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
@@ -20,7 +21,6 @@ from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.command_output import describe_output
 from aurora_mysql.sql.executor.hints import read_hints
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.program import RowProgram
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.result import Value
@@ -39,7 +39,14 @@ from aurora_mysql.sql.statements.row_writer.description import describe_table
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.select.locking_query import LockingQuery
 
-_LITERAL_KINDS = {int: "int", str: "text", Decimal: "decimal", float: "float", bytes: "bytes", type(None): None}
+_LITERAL_KINDS: dict[type, Kind | None] = {
+    int: "int",
+    str: "text",
+    Decimal: "decimal",
+    float: "float",
+    bytes: "bytes",
+    type(None): None,
+}
 #: The keywords that may be arguments of a CALL. Their values follow its literals.
 CALL_CONSTANTS = {"NULL": None, "FALSE": 0, "TRUE": 1}
 _RESULT_CHARSETS = ("utf8mb4", "utf8mb3")
@@ -77,7 +84,7 @@ def build_command(
         for expression in write.list_expressions():
             pinned |= expression.pinned
             sized |= expression.sized
-    description = {
+    description: Description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
         "max_byte": max_byte,
         "warnings": warning_count,
@@ -116,9 +123,9 @@ def build_call(
         pinned.update(numbers[index] for index in span if index in numbers)
         documents[at] = compiled.is_json
     with enter_procedure(routine, ctx, services.engine.catalog):
-        links = [Link('{"Call": ""}', documents, get_runner(services).programs.find(ctx, program))]
+        links = [Link({"Call": ""}, documents, get_runner(services).programs.find(ctx, program))]
     merges_commits = not services.variables.global_value("log_bin")
-    description = {
+    description: Description = {
         "literals": [_LITERAL_KINDS[type(value)] for value in params],
         "max_byte": find_max_byte(ctx, "utf8mb4"),
         "warnings": 0,
@@ -142,7 +149,7 @@ def _compile_argument(
 
 def wrap_program(program: RowProgram) -> _native.Plan:
     """Return the command for an expression of a stored program."""
-    description = {"literals": [], "max_byte": 0, "warnings": 0, "action": "Fetch"}
+    description: Description = {"literals": [], "max_byte": 0, "warnings": 0, "action": "Fetch"}
     return _native.Plan(program.native, [], json.dumps(description), build_links(()))
 
 
@@ -162,7 +169,7 @@ def require_native_hints(statement: Statement, plan: Plan) -> None:
 
 def _describe_action(
     plan: Plan, ctx: SessionContext, *, is_binary: bool, is_sent: bool
-) -> tuple[Data, RowProgram | None, Sequence[WritePlan]]:
+) -> tuple[Action, RowProgram | None, Sequence[WritePlan]]:
     require(ctx.settings.aurora_memory_plans, PythonReason.SESSION_STATE)
     if isinstance(plan, InsertPlan):
         require(plan.query is None and not plan.writer.hides_id, PythonReason.CLAUSE)
@@ -172,8 +179,9 @@ def _describe_action(
     if isinstance(plan, RowQuery | LockingQuery):
         if not is_sent:
             return "Fetch", plan.program, ()
-        return describe_output(plan.columns or [], plan.program.text_results, is_binary=is_binary), plan.program, ()
-    action = "Update" if isinstance(plan, UpdatePlan) else "Delete"
+        output = describe_output(plan.columns or [], plan.program.text_results, is_binary=is_binary)
+        return {"Select": output}, plan.program, ()
+    action: Action = "Update" if isinstance(plan, UpdatePlan) else "Delete"
     return action, plan.program, plan.targets
 
 

@@ -27,7 +27,7 @@ from typing import Any, TypeVar
 
 from sqlglot import exp
 
-from aurora_mysql.sql.bound_tree import tree
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import Implicit, Parameter
 from aurora_mysql.sql.type_rules import types
@@ -132,7 +132,7 @@ class Function:
     #: `evaluate` may take long even for short arguments, so it never runs on the event loop.
     slow: bool = False
     #: The row executor's operation on the coerced arguments. `evaluate` is its fallback.
-    opcode: tree.Opcode | None = None
+    opcode: Opcode | None = None
     #: A DuckDB form for all arguments, as a `str.format` template over the coerced arguments.
     sql: str | None = None
     #: The name under which DuckDB calls `evaluate`. Old writers send these names to new readers, so never change one.

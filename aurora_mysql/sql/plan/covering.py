@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Literal
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query
@@ -46,7 +47,7 @@ def list_null_rejections(loop: Loop, search: Search, merged: Merged) -> list[Exp
     following = search.index.positions[len(search.only_range.prefix) :] if search.only_range else ()
 
     def rejects(test: Expr) -> bool:
-        is_negation = isinstance(test, tree.Call) and test.opcode == {"logic": "not"}
+        is_negation = isinstance(test, tree.Call) and test.opcode == opcodes.Logic.NOT
         return is_negation and _find_null_tested(test.operands[0], merged) == (loop.source, following[0])
 
     return [one for one in loop.conditions if following and rejects(resolve(one, merged))]

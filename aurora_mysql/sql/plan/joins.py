@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, Select, SuppliedSource, list_sources
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, ColumnRef, Expr, OrderTerm, Query, Source, TableSource
@@ -242,7 +243,7 @@ class AccessPlanner:
             if aggregate.function != "first" or find_key_column(aggregate.order[0].key, {}) is None:
                 return None
             is_null = tree.Comparison(types.BOOL, (value, tree.Constant(types.NULL, value=None)), operator="<=>")
-            where = (*select.where, tree.Call(types.BOOL, (is_null,), opcode={"logic": "not"}))
+            where = (*select.where, tree.Call(types.BOOL, (is_null,), opcode=opcodes.Logic.NOT))
             one = tree.Constant(types.INT, value=1)
             first = Select(sources=select.sources, where=where, items=(value,), order=aggregate.order, limit=one)
             if not self.plan(first).count_sorted(first.order):

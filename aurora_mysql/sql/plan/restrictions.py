@@ -7,6 +7,9 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import ColumnRef, Expr, Query, TableSource
@@ -19,7 +22,6 @@ from aurora_mysql.sql.type_rules import types
 _MAX_ALTERNATIVES = 128
 #: A double identifies a decimal of this many digits.
 _DOUBLE_DIGITS = 15
-_MEMBER_NUMBER, _TRUTH = {"convert": "member_number"}, {"convert": "bool"}
 _NO_COLUMN = -1
 
 Role = Literal["equal", "null_safe", "low", "high", "prefix", "terms"]
@@ -31,6 +33,7 @@ _ROLES: dict[str, tuple[Role, Role]] = {
     ">": ("low", "high"),
     ">=": ("low", "high"),
 }
+_UTC_BOUNDS: dict[Role, Opcode] = {"low": opcodes.Date.EARLIEST_UTC, "high": opcodes.Date.LATEST_UTC}
 
 
 @dataclass(slots=True)
@@ -94,8 +97,12 @@ def exclude_contradictions(table: Table, restrictions: Alternative) -> Alternati
     return [guard(one) if one.is_one_value and one.role == "equal" else one for one in restrictions]
 
 
-def _get_operator(restriction: Restriction) -> str:
-    return {"equal": "", "low": ">", "high": "<"}[restriction.role] + "=" * restriction.is_included
+def _get_operator(restriction: Restriction) -> ComparisonOperator:
+    if restriction.role == "low":
+        return ">=" if restriction.is_included else ">"
+    if restriction.role == "high":
+        return "<=" if restriction.is_included else "<"
+    return "="
 
 
 def _select_member(number: Expr, members: Sequence[Expr]) -> Expr:
@@ -137,7 +144,7 @@ class RestrictionFinder:
                     for one in self._apply(Restriction(0, "equal", (value,), is_included=False), column, collation):
                         if one.values[0] is value and one.position not in self._source.table.key_positions:
                             yield [replace(one, role=role, is_inequality=True) for role in _ROLES["<"]]
-                case tree.Call(opcode={"logic": "not"}, operands=(test,)):
+                case tree.Call(opcode=opcodes.Logic.NOT, operands=(test,)):
                     for one in self._restrict(resolve(test, self._merged), test):
                         if one.role == "null_safe" and one.values[0].type.kind == "null":
                             yield [Restriction(one.position, "low", is_included=False)]
@@ -169,7 +176,8 @@ class RestrictionFinder:
             for role, (column, value) in zip(_ROLES[expr.operator], ((left, right), (right, left)), strict=True):
                 if role in ("equal", "low") and isinstance(resolve(column, self._merged), tree.Indexable):
                     # The comparison must reject the 0 of the rows that the index doesn't find.
-                    sides, operator = (value, tree.Constant(types.INT, value=0)), ">" + "=" * ("=" not in expr.operator)
+                    sides = value, tree.Constant(types.INT, value=0)
+                    operator: ComparisonOperator = ">" if "=" in expr.operator else ">="
                     yield from self._list_lookups(column, tree.Comparison(types.BOOL, sides, operator=operator))
                 template = Restriction(0, role, (value,), "=" in expr.operator, condition=condition)
                 yield from self._apply(template, column, expr.collation)
@@ -182,7 +190,7 @@ class RestrictionFinder:
             template = Restriction(0, "equal", query=expr.values, condition=condition)
             yield from self._apply(template, expr.subject, expr.collation)
         elif isinstance(expr, tree.PrefixMatch):
-            prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode={"string": "like_prefix"})
+            prefix = tree.Call(expr.operands[1].type, expr.operands[1:], opcode=opcodes.String.LIKE_PREFIX)
             yield from self._apply(Restriction(0, "prefix", (prefix,)), expr.operands[0], expr.collation)
         else:
             yield from self._list_lookups(expr)
@@ -203,7 +211,7 @@ class RestrictionFinder:
 
     def _list_lookups(self, expr: Expr, *guard: Expr) -> Iterator[Restriction]:
         expr = resolve(expr, self._merged)
-        if isinstance(expr, tree.Cast) and expr.opcode == _TRUTH:
+        if isinstance(expr, tree.Cast) and expr.opcode == opcodes.Convert.BOOL:
             expr = resolve(expr.operands[0], self._merged)
         for lookup in expr.lookups if isinstance(expr, tree.Indexable) else ():
             column, values = resolve(lookup.column, self._merged), (lookup.value, *guard)
@@ -213,7 +221,7 @@ class RestrictionFinder:
     def _apply(self, template: Restriction, operand: Expr, collation: str | None) -> Iterator[Restriction]:
         """Yield `template` for the column that `operand` reads, if an index compares its values in the same way."""
         local = resolve(operand, self._merged)
-        if isinstance(local, tree.Call) and local.opcode == _MEMBER_NUMBER:
+        if isinstance(local, tree.Call) and local.opcode == opcodes.Convert.MEMBER_NUMBER:
             column, *members = local.operands
             if template.role == "equal" and template.is_one_value and len(members) <= _MAX_ALTERNATIVES:
                 member = _select_member(template.values[0], members)
@@ -231,10 +239,9 @@ class RestrictionFinder:
             template.position = column.position
             yield template
         elif template.is_one_value and template.role != "null_safe":
-            bounds: tuple[tuple[Role, str], ...] = (("low", "earliest_utc"), ("high", "latest_utc"))
-            for role, opcode in bounds:
+            for role, opcode in _UTC_BOUNDS.items():
                 if template.role in (role, "equal"):
-                    bound = tree.Call(column.type, template.values, opcode={"date": opcode})
+                    bound = tree.Call(column.type, template.values, opcode=opcode)
                     yield Restriction(column.position, role, (bound,))
 
     def _is_comparable(self, template: Restriction, column: ColumnRef, collation: str | None) -> bool:

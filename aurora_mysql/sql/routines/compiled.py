@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
+import json
 from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, Protocol, cast
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs.routines import Site
 from aurora_mysql.core.types import ProgramOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.sql.context.services import InstanceServices, RunInner
@@ -44,9 +46,9 @@ class CompiledProgram:
 
 
 class Link(NamedTuple):
-    """A program of a statement. `site` is JSON, and `documents` says which arguments are JSON values."""
+    """A program of a statement. `documents` says which arguments are JSON values."""
 
-    site: str
+    site: Site
     documents: Sequence[bool]
     program: CompiledProgram
 
@@ -86,4 +88,4 @@ def read_shared_clock_us(ctx: SessionContext) -> int | None:
 
 
 def build_links(links: Sequence[Link]) -> _native.Links:
-    return _native.Links([(link.site, link.documents, link.program.native) for link in links])
+    return _native.Links([(json.dumps(link.site), link.documents, link.program.native) for link in links])

@@ -12,6 +12,8 @@ from typing import NamedTuple
 
 from aurora_mysql.catalog.model import ColumnType
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import routines as native
+from aurora_mysql.core.programs.routines import Label
 from aurora_mysql.sql.parse.tokens.statement import Statement
 from aurora_mysql.sql.routines import nodes
 
@@ -72,11 +74,6 @@ class Instruction(NamedTuple):
     names: Names
 
 
-@dataclass(slots=True)
-class _Label:
-    position: int = 0
-
-
 @dataclass(frozen=True, slots=True)
 class _Scope:
     """The declarations that a statement sees. `handlers` is the number of the innermost block that has some."""
@@ -84,7 +81,7 @@ class _Scope:
     names: Names
     cursors: Mapping[str, tuple[int, Statement, Names]] = field(default_factory=dict)
     #: The targets of ITERATE and LEAVE.
-    labels: Mapping[str, tuple[_Label, _Label]] = field(default_factory=dict)
+    labels: Mapping[str, tuple[Label, Label]] = field(default_factory=dict)
     handlers: int | None = None
 
 
@@ -96,13 +93,15 @@ class Flow:
     ) -> None:
         self.instructions: list[Instruction] = []
         self.variables: list[Local] = []
-        self._jumps: dict[int, _Label] = {}
-        self._operations, self._scopes, self._cursor_count = list[object](), list[object](), 0
+        self._jumps: dict[int, Label] = {}
+        self._operations: list[native.Instruction] = []
+        self._scopes: list[native.Scope] = []
+        self._cursor_count = 0
         scope = _Scope(Names({one.name: self._declare(one.name, one.type) for one in parameters}, len(parameters)))
         self._compile([body], scope)
         self._emit("Halt", scope)
         self.columns = {name: number for number, name in enumerate(columns, len(self.variables))}
-        code = {
+        code: native.Code = {
             "instructions": self._operations,
             "scopes": self._scopes,
             "variable_count": len(self.variables) + len(self.columns),
@@ -120,14 +119,16 @@ class Flow:
         self.variables.append(Local(len(self.variables), name, kind))
         return self.variables[-1]
 
-    def _emit(self, operation: object, scope: _Scope, task: Task | None = None, resume: _Label | None = None) -> None:
+    def _emit(
+        self, operation: native.Operation, scope: _Scope, task: Task | None = None, resume: Label | None = None
+    ) -> None:
         if isinstance(operation, dict) and "Jump" in operation:
             self._jumps[len(self.instructions)] = operation["Jump"]
         self.instructions.append(Instruction(task, scope.names))
         following = resume or len(self.instructions)
         self._operations.append({"operation": operation, "scope": scope.handlers, "resume": following})
 
-    def _place(self, label: _Label) -> _Label:
+    def _place(self, label: Label) -> Label:
         label.position = len(self.instructions)
         return label
 
@@ -144,7 +145,7 @@ class Flow:
             elif isinstance(node, nodes.CursorStep):
                 number, query, names = scope.cursors[node.name]
                 own = replace(scope, names=names) if node.action == "OPEN" else scope
-                self._emit({node.action.title(): number}, own, CursorUse(node, number, query))
+                self._emit(_describe_cursor_step(node, number), own, CursorUse(node, number, query))
             else:
                 self._emit("Return" if isinstance(node, nodes.Return) else "Run", scope, node)
 
@@ -154,34 +155,35 @@ class Flow:
         cursors = dict(enumerate(block.cursors, self._cursor_count))
         self._cursor_count += len(cursors)
         if groups or cursors:
-            self._emit({"Reset": [[one.number for one in variables.values()], list(cursors)]}, scope)
+            self._emit({"Reset": native.Declarations([one.number for one in variables.values()], list(cursors))}, scope)
         for group, declared in zip(groups, block.variables, strict=True):
             if declared.default != "NULL":
                 self._emit("Run", scope, Declare(group, declared.default))
             scope = replace(scope, names=Names(variables, group[-1].number + 1, outer))
-        end, own = _Label(), {one.name: (number, one.query, scope.names) for number, one in cursors.items()}
+        end, own = Label(), {one.name: (number, one.query, scope.names) for number, one in cursors.items()}
         scope = replace(scope, cursors={**scope.cursors, **own}, labels={**scope.labels, block.label: (end, end)})
         self._compile(block.body, self._compile_handlers(block.handlers, scope, end) if block.handlers else scope)
         self._place(end)
 
-    def _compile_handlers(self, handlers: Sequence[nodes.Handler], scope: _Scope, end: _Label) -> _Scope:
+    def _compile_handlers(self, handlers: Sequence[nodes.Handler], scope: _Scope, end: Label) -> _Scope:
         """Return the scope in which the handlers apply. They don't catch each other's conditions."""
-        body, described = _Label(), []
+        body = Label()
+        described: list[native.Handler] = []
         self._emit({"Jump": body}, scope)
         for handler in handlers:
             start = len(self.instructions)
             self._compile([handler.body], scope)
             self._emit({"EndHandler": end if handler.exits else None}, scope)
-            patterns = [{one.kind: one.value} if one.value else one.kind for one in handler.conditions]
+            patterns = list(map(_describe_pattern, handler.conditions))
             described.append({"patterns": patterns, "body": {"start": start, "end": len(self.instructions)}})
         self._place(body)
         self._scopes.append({"parent": scope.handlers, "handlers": described})
         return replace(scope, handlers=len(self._scopes) - 1)
 
     def _compile_case(self, case: nodes.Case, scope: _Scope) -> None:
-        end = _Label()
+        end = Label()
         for condition, body in case.branches:
-            following = _Label()
+            following = Label()
             self._emit({"JumpUnless": following}, scope, Test(condition, case.operand), end)
             self._compile(body, scope)
             self._emit({"Jump": end}, scope)
@@ -192,7 +194,7 @@ class Flow:
         self._place(end)
 
     def _compile_loop(self, loop: nodes.Loop, scope: _Scope) -> None:
-        start, end = self._place(_Label()), _Label()
+        start, end = self._place(Label()), Label()
         if loop.kind == "WHILE":
             self._emit({"JumpUnless": end}, scope, Test(loop.condition), end)
         self._compile(loop.body, replace(scope, labels={**scope.labels, loop.label: (start, end)}))
@@ -201,3 +203,23 @@ class Flow:
         else:
             self._emit({"Jump": start}, scope)
         self._place(end)
+
+
+def _describe_cursor_step(step: nodes.CursorStep, cursor: int) -> native.Operation:
+    return (
+        {"Open": cursor}
+        if step.action == "OPEN"
+        else {"Fetch": cursor}
+        if step.action == "FETCH"
+        else {"Close": cursor}
+    )
+
+
+def _describe_pattern(condition: nodes.Condition) -> native.Pattern:
+    match condition.kind:
+        case "errno":
+            return {"errno": condition.value}
+        case "sqlstate":
+            return {"sqlstate": condition.value}
+        case condition_class:
+            return condition_class

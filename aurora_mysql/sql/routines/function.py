@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager
 from decimal import Decimal
@@ -71,7 +70,7 @@ def link_function(site: FunctionSite, ctx: SessionContext) -> Link:
     """Return a statement's function for the core. Raises the MySQLError that keeps it from running."""
     with _enter(site.routine, site.services, ctx, site.busy_tables):
         program = get_runner(site.services).programs.find(ctx, routine_program(site.routine))
-    return Link(json.dumps({"Call": site.name}), site.documents, program)
+    return Link({"Call": site.name}, site.documents, program)
 
 
 def _enter(

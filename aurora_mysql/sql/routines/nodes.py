@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Literal
 
 from aurora_mysql.catalog.model import ColumnType
+from aurora_mysql.core.programs.routines import ConditionClass
 from aurora_mysql.sql.parse.tokens.statement import Statement
 
 
@@ -24,7 +26,7 @@ class Condition:
     `kind` is errno or sqlstate (with a `value`), or one of the classes SQLWARNING, NOT FOUND and SQLEXCEPTION.
     """
 
-    kind: str
+    kind: Literal["errno", "sqlstate"] | ConditionClass
     value: str = ""
 
 

@@ -249,7 +249,7 @@ class BodyParser:
                 return Condition("NOT FOUND")
             word = cur.accept_any("SQLWARNING", "SQLEXCEPTION")
             if word is not None:
-                return Condition(word)
+                return Condition("SQLWARNING" if word == "SQLWARNING" else "SQLEXCEPTION")
             return self._named_condition()
         raise cur.syntax_error()
 

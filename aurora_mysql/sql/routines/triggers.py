@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Hashable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
 from aurora_mysql.catalog.model import HIDDEN_KEY, Table
 from aurora_mysql.catalog.stored_programs import Trigger
+from aurora_mysql.core.programs.routines import Site, TriggerEvent
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.record import Row
@@ -85,7 +85,8 @@ class TableTriggers:
         links = []
         for (timing, event), triggers in self._by_event.items():
             for trigger in triggers if event in events else ():
-                program, site = trigger_program(trigger), json.dumps({"Trigger": (self._table.id, timing, event)})
+                program = trigger_program(trigger)
+                site: Site = {"Trigger": TriggerEvent(self._table.id, timing, event)}
                 with self._enter(trigger, program, ctx) as rows:
                     links.append(Link(site, (), get_runner(self._services).programs.find(ctx, program, rows)))
         return links

@@ -8,15 +8,11 @@ import zoneinfo
 from typing import Any
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler
 
 _MAX_STRING_BYTES = 1 << 20
-
-
-def name_opcode(opcode: dict[str, Any]) -> str:
-    """Return the name of an opcode without its options, such as `string.trim`."""
-    ((family, operation),) = opcode.items()
-    return f"{family}.{operation if isinstance(operation, str) else next(iter(operation))}"
 
 
 def list_opcodes() -> list[str]:
@@ -36,7 +32,8 @@ def _list_alternatives(unknown: Any) -> list[str]:
 def compile_call(opcode: dict[str, Any], argument_count: int) -> _native.Program:
     """Return a program that applies an opcode to its parameters."""
     code = Assembler(argument_count, zoneinfo.ZoneInfo("Europe/Berlin"))
-    code.emit("Append", RESULT, [code.compute("Call", opcode, list(range(argument_count)), None)])
+    result = code.compute(instructions.call, Opcode(opcode), list(range(argument_count)), None)
+    code.emit(instructions.append(RESULT, [result]))
     return code.finish().native
 
 

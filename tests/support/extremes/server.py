@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
+from aurora_mysql.core.programs.instructions import Instruction
 from aurora_mysql.sql.lower.rows.assembler import Assembler
-from tests.support.extremes.opcodes import name_opcode
 from tests.support.local_server import run_local_server
 from tests.support.native_server import count_native
 from tests.support.process_cost import precise_cpu_s
@@ -48,10 +48,11 @@ def _serve(path: Path, pipe: Connection, stall_s: Any) -> None:
     logging.basicConfig(filename=path / "log", level=logging.ERROR)
     opcodes, emit = set(), Assembler.emit
 
-    def record(self: Assembler, name: str, *operands: Any) -> None:
-        if name == "Call":
-            opcodes.add(name_opcode(operands[1]))
-        emit(self, name, *operands)
+    def record(self: Assembler, instruction: Instruction) -> None:
+        match instruction:
+            case {"Call": (_, opcode, *_)}:
+                opcodes.add(f"{opcode.family}.{opcode.name}")
+        emit(self, instruction)
 
     async def measure_stalls() -> None:
         while True:

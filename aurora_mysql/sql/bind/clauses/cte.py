@@ -6,6 +6,7 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.clauses.order import bind_limit, order_by_row_number
 from aurora_mysql.sql.bind.clauses.recursive_parts import can_reject_rows, find_violation, list_references
@@ -102,6 +103,6 @@ def _convert_step(step: BoundQuery, columns: list[OutputColumn]) -> tree.Query:
     for position, column in enumerate(columns):
         item: tree.Expr = tree.ColumnRef(column.type, source=source, position=position)
         if (max_chars := column.max_chars()) < UNBOUNDED_CHARS:
-            item = call(item.type, {"string": "limit_length"}, item, constant(max_chars))
+            item = call(item.type, opcodes.String.LIMIT_LENGTH, item, constant(max_chars))
         items.append(item)
     return Select(sources=source, input_order=(order_by_row_number(source),), items=tuple(items))

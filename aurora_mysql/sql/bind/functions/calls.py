@@ -9,6 +9,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import decode_zero_date
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.index_lookups import add_array_lookups, add_lookups
@@ -206,6 +207,6 @@ def call_python(e: FunctionCall) -> Expr:
     return tree.PythonCall(e.type, tuple(convert_arguments(e)), function=body, is_volatile=e.is_volatile)
 
 
-def call_opcode(e: FunctionCall, opcode: tree.Opcode) -> Expr:
+def call_opcode(e: FunctionCall, opcode: Opcode) -> Expr:
     """Return the call of an opcode that takes the same arguments as the Python body, which is its fallback."""
     return call(e.type, opcode, *convert_arguments(e), fallback=find_body(e))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE, ZERO_DATETIME, ZeroDate
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, row_rule
@@ -13,7 +14,7 @@ from aurora_mysql.sql.bind.operations.implicit_casts import cast_implicitly
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import check_comparison, compare
 from aurora_mysql.sql.bind.row_forms.conversions import convert, to_datetime, to_text
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, negate, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, relabel
@@ -94,12 +95,13 @@ def _build_extreme_date(e: FunctionCall, *, is_stored: bool) -> Expr:
     dates = (to_datetime(value if value.type.temporal else to_text(value)) for value in e.values)
     result = tree.PythonCall(e.type, (*map(to_text, e.values), *dates), function=tree.PythonFunction(choose))
     has_null = tree.Or(types.BOOL, tuple(map(is_null, e.values)))
-    return share(e.values, tree.Case(e.type, (logic("not", has_null), result, constant(None))))
+    return share(e.values, tree.Case(e.type, (negate(has_null), result, constant(None))))
 
 
 @row_rule("greatest", "least")
 def _build_extreme(context: BindContext, e: FunctionCall) -> Expr:
-    t, operator = e.type, ">" if e.operation == "greatest" else "<"
+    t = e.type
+    operator: ComparisonOperator = ">" if e.operation == "greatest" else "<"
     if not e.keywords:
         return share(e.values, constant(None))
     if e.is_date_string:
@@ -108,5 +110,5 @@ def _build_extreme(context: BindContext, e: FunctionCall) -> Expr:
     for other in others:
         collation = (t.collation or context.settings.collation_connection) if t.kind == "string" else None
         wins = tree.Comparison(types.BOOL, (other, result), operator=operator, collation=collation)
-        result = share([result, other], tree.Case(t, (wins, other, logic("not", wins), result, constant(None))))
+        result = share([result, other], tree.Case(t, (wins, other, negate(wins), result, constant(None))))
     return result

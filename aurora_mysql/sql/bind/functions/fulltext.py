@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from aurora_mysql.catalog.model import Index, Table
+from aurora_mysql.core.programs.operands import TextMode
 from aurora_mysql.engine.inverted_indexes import STORED_NGRAM_SIZE, get_text_collation
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
@@ -48,7 +49,7 @@ def _bind_match(binder: Binder, node: exp.MatchAgainst, scope: Scope) -> BoundEx
     args = [binder.bind(item, scope) for item in node.expressions if isinstance(item, exp.Column)]
     table, index = _find_index(args, len(node.expressions))
     modifier = str(node.args.get("modifier") or "").upper()
-    mode = "boolean" if "BOOLEAN" in modifier else "expansion" if "EXPANSION" in modifier else "natural"
+    mode: TextMode = "boolean" if "BOOLEAN" in modifier else "expansion" if "EXPANSION" in modifier else "natural"
     size = int(binder.context.plan_ctx.services.variables.global_value("ngram_token_size")) if index.parser else 0
     search = name_search(get_text_collation(table, index), size, mode)
     if any(isinstance(part, exp.Column) for part in node.this.walk(prune=lambda part: isinstance(part, exp.Query))):

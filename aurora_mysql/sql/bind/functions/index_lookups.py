@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import lru_cache, partial
+from typing import get_args
 
 from sqlglot import exp
 
@@ -17,9 +18,12 @@ from aurora_mysql.catalog.values.multi_valued import (
     is_multi_valued,
     multi_valued_search_converter,
 )
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode, Relation
+from aurora_mysql.core.programs.searches import Terms
 from aurora_mysql.engine.inverted_indexes import find_surface
 from aurora_mysql.sql.bind.protocols import Binder
-from aurora_mysql.sql.bind.row_forms.nodes import call, make_opcode, python
+from aurora_mysql.sql.bind.row_forms.nodes import call, python
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
@@ -30,16 +34,25 @@ from aurora_mysql.sql.parse.parser import parse_one_mysql
 from aurora_mysql.sql.type_rules import types
 
 #: For each function, the arguments that may be an indexed array, and the elements that the array then has of the other.
-_ARRAY_ARGUMENTS = {
+_ARRAY_ARGUMENTS: dict[str, dict[int, Terms]] = {
     "member of": {1: "any_element"},
     "json_overlaps": {0: "any_element", 1: "any_element"},
     "json_contains": {0: "all_elements"},
 }
+_ARRAY_TESTS = {
+    "member of": opcodes.Json.MEMBER_OF,
+    "json_overlaps": opcodes.Json.OVERLAPS,
+    "json_contains": opcodes.Json.CONTAINS,
+}
 #: The relations that hold only between geometries whose boxes meet.
 _RELATIONS = re.compile("(st_|mbr)(contains|within|covers|coveredby|intersects|equals|overlaps|touches|crosses)")
-_NATIVE_RELATIONS = ("contains", "within", "covers", "coveredby", "intersects")
+_NATIVE_RELATIONS: dict[str, Relation] = {name: name for name in get_args(Relation)}
 #: The functions with which applications write a region, and their opcodes.
-_CONSTRUCTORS = {"point": "point", "st_geomfromtext": "from_text", "st_geometryfromtext": "from_text"}
+_CONSTRUCTORS = {
+    "point": opcodes.Spatial.POINT,
+    "st_geomfromtext": opcodes.Spatial.FROM_TEXT,
+    "st_geometryfromtext": opcodes.Spatial.FROM_TEXT,
+}
 
 
 def add_lookups(e: BoundExpr, call_node: Expr) -> Expr:
@@ -47,19 +60,19 @@ def add_lookups(e: BoundExpr, call_node: Expr) -> Expr:
     name = e.operation
     lookups: list[IndexLookup] = []
     if name in _ARRAY_ARGUMENTS and len(e.args) == 2:
-        call_node = _add_opcode(call_node, {"json": name.removeprefix("json_").replace(" ", "_")})
+        call_node = _add_opcode(call_node, _ARRAY_TESTS[name])
     elif relation := _RELATIONS.fullmatch(name):
         srid = _find_declared_srid(e.args) or 0
         if relation[2] in _NATIVE_RELATIONS and (surface := find_surface(srid)):
-            function = "relate" if relation[1] == "st_" else "relate_boxes"
-            call_node = _add_opcode(call_node, make_opcode("spatial", function, relation[2], srid, surface == "globe"))
+            relate = opcodes.Spatial.relate if relation[1] == "st_" else opcodes.Spatial.relate_boxes
+            call_node = _add_opcode(call_node, relate(_NATIVE_RELATIONS[relation[2]], srid, surface == "globe"))
         lookups += _list_region_lookups(e.args, call_node.operands)
     elif name in _CONSTRUCTORS:
-        call_node = _add_opcode(call_node, {"spatial": _CONSTRUCTORS[name]})
+        call_node = _add_opcode(call_node, _CONSTRUCTORS[name])
     return tree.Indexable(call_node.type, (call_node,), lookups=tuple(lookups)) if lookups else call_node
 
 
-def _add_opcode(node: Expr, opcode: tree.Opcode) -> Expr:
+def _add_opcode(node: Expr, opcode: Opcode) -> Expr:
     return (
         call(node.type, opcode, *node.operands, fallback=node.function) if isinstance(node, tree.PythonCall) else node
     )
@@ -73,7 +86,7 @@ def add_array_lookups(binder: Binder, e: BoundExpr, nodes: Sequence[exp.Expressi
     for at, terms in _ARRAY_ARGUMENTS[e.operation].items():
         for subject, index, array in _find_array_indexes(binder, nodes[at], scope):
             convert = multi_valued_search_converter(array, converter(element_column(array), strict=True))
-            opcode = make_opcode("json", "elements", describe_element_type(array.type))
+            opcode = opcodes.Json.elements(describe_element_type(array.type))
             elements = call(types.JSON, opcode, arguments[1 - at], fallback=python(partial(_list_elements, convert)))
             lookups.append(IndexLookup(subject, index, terms, elements))
     if lookups:
@@ -133,7 +146,9 @@ def _list_region_lookups(args: Sequence[BoundExpr], arguments: Sequence[Expr]) -
             yield from (IndexLookup(get_row_form(e), *one, other) for one in _find_spatial_indexes(*stored))
 
 
-def _find_spatial_indexes(column: Column, table: Table) -> Iterator[tuple[Index, tree.Opcode]]:
+def _find_spatial_indexes(column: Column, table: Table) -> Iterator[tuple[Index, Terms]]:
+    if (srid := column.type.srid) is None:
+        return
     for index in table.indexes:
-        if index.kind == "SPATIAL" and column.name in index.columns and (surface := find_surface(column.type.srid)):
-            yield index, {"region": {"srid": column.type.srid, "is_geographic": surface == "globe"}}
+        if index.kind == "SPATIAL" and column.name in index.columns and (surface := find_surface(srid)):
+            yield index, {"region": {"srid": srid, "is_geographic": surface == "globe"}}

@@ -8,6 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, row_rule
@@ -28,12 +29,18 @@ from aurora_mysql.sql.functions.scalar.information import SESSION_CALLS, SESSION
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.type_rules.literals import string_double
 
+_OPCODES = {
+    "found_rows": opcodes.Session.FOUND_ROWS,
+    "last_insert_id": opcodes.Session.LAST_INSERT_ID,
+    "row_count": opcodes.Session.ROW_COUNT,
+}
+
 
 def _bind_read(e: FunctionCall, read: Callable[[SessionContext], Value]) -> BoundExpr:
     result = bind_session_value(e.operation, lambda ctx, _: read(ctx), e.type)
-    if e.operation in ("found_rows", "last_insert_id", "row_count"):
+    if e.operation in _OPCODES:
         fallback = PythonFunction(lambda run: read(run.ctx))
-        result.row_form = tree.Call(e.type, opcode={"session": e.operation}, fallback=fallback)
+        result.row_form = tree.Call(e.type, opcode=_OPCODES[e.operation], fallback=fallback)
     return result
 
 

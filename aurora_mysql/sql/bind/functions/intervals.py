@@ -9,6 +9,7 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_syntax, make_call, row_rule
 from aurora_mysql.sql.bind.operations.implicit_casts import ANY_DATETIME, cast_implicitly
@@ -27,7 +28,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     udf,
     unwrap_json,
 )
-from aurora_mysql.sql.bind.row_forms.dates import check_calendar_date, check_date, make_shift_opcode, make_unit_opcode
+from aurora_mysql.sql.bind.row_forms.dates import check_calendar_date, check_date, make_count_opcode, make_shift_opcode
 from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -142,10 +143,10 @@ def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
             sign,
             warns=True,
         )
-        return cast(t, shifted, "date") if t.kind == "date" else shifted
+        return cast(t, shifted, opcodes.Convert.DATE) if t.kind == "date" else shifted
     shared: list[Expr] = []
     if amount.type.kind == "string":
-        amount = call(types.INT, {"convert": "int"}, amount, fallback=udf("my_int", warns=True))
+        amount = call(types.INT, opcodes.Convert.INT, amount, fallback=udf("my_int", warns=True))
         amount = tree.Case(types.INT, (is_null(value), constant(None), amount))  # NULL needs no warning about it
         shared.append(value)
     result = call(
@@ -157,11 +158,11 @@ def _build_shift(_: BindContext, e: FunctionCall) -> Expr:
     )
     if t.kind == "datetime":
         return share(shared, result)
-    date = cast(types.DATE, result, "date")
+    date = cast(types.DATE, result, opcodes.Convert.DATE)
     if t.kind == "date":
         return share(shared, date)
     # The result for a string in a standard format is as long as that string, unless the unit needs more.
-    length = call(types.INT, {"string": "length"}, value)
+    length = call(types.INT, opcodes.String.LENGTH, value)
     is_date, is_datetime = (
         tree.Comparison(types.BOOL, (length, constant(chars)), operator="=") for chars in (_DATE_CHARS, _DATETIME_CHARS)
     )
@@ -180,7 +181,7 @@ def _bind_timestampdiff(binder: Binder, node: exp.Anonymous, scope: Scope) -> Bo
 def _build_timestampdiff(_: BindContext, e: FunctionCall) -> Expr:
     return call(
         e.type,
-        make_unit_opcode("count", e.keywords[0]),
+        make_count_opcode(e.keywords[0]),
         *map(check_calendar_date, e.values),
         fallback=zero_dates.TO_NULL,
     )

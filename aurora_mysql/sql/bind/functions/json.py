@@ -13,6 +13,8 @@ from sqlglot import exp
 from aurora_mysql.catalog.collations.charsets import can_hold
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.catalog.values.converters import converter
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import JsonTarget
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
@@ -30,7 +32,7 @@ from aurora_mysql.sql.bind.operations.casts import bind_cast_to
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.casts import apply_cast, cast_to_decimal
 from aurora_mysql.sql.bind.row_forms.conversions import call_udf, cast, compute, to_document, to_json, to_text, udf
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -41,6 +43,14 @@ from aurora_mysql.sql.functions.scalar.json import JSON_STRING, VALUE_STRING, co
 from aurora_mysql.sql.parse.grammar.json_value import WITH_CLAUSES
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.json_arguments import DOCUMENT_COUNTS, list_refusals
+
+_OPCODES = {
+    "json_extract": opcodes.Json.EXTRACT,
+    "json_unquote": opcodes.Json.UNQUOTE,
+    "json_length": opcodes.Json.LENGTH,
+    "json_contains": opcodes.Json.CONTAINS,
+}
+_TARGETS: dict[str, JsonTarget] = {"int": "int", "uint": "uint", "date": "date", "datetime": "datetime", "time": "time"}
 
 
 @binds_syntax(WITH_CLAUSES)
@@ -110,7 +120,7 @@ def _warn_about_documents(binder: Binder, e: FunctionCall) -> None:
 def _find_only_match(document: Expr, path: Expr) -> Expr:
     if document.type.kind != "json":
         return call_udf(types.JSON, "my_json_only_match", document, path)
-    return call(types.JSON, {"json": "extract"}, document, path, fallback=udf("my_json_only_match"))
+    return call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=udf("my_json_only_match"))
 
 
 def _is_json_null(member: Expr) -> Expr:
@@ -118,7 +128,7 @@ def _is_json_null(member: Expr) -> Expr:
 
 
 def _unquote(member: Expr) -> Expr:
-    return call(JSON_STRING, {"json": "unquote"}, member, fallback=udf("my_json_unquote"))
+    return call(JSON_STRING, opcodes.Json.UNQUOTE, member, fallback=udf("my_json_unquote"))
 
 
 @row_rule("json_value")
@@ -139,7 +149,7 @@ def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Exp
             # This opcode has no result without arguments, so only the rows with the error need Python.
             return call(
                 t,
-                {"json": "text"},
+                opcodes.Json.TEXT,
                 fallback=PythonFunction(partial(_raise, error.errno, error.sqlstate, error.message)),
             )
         if values[default].type.kind == "null":
@@ -148,7 +158,7 @@ def _build_json_value_with_clauses(context: BindContext, e: FunctionCall) -> Exp
 
     matches = call_udf(types.JSON, "my_json_extract", document, path)
     if document.type.kind == "json":
-        matches = call(types.JSON, {"json": "extract"}, document, path, fallback=udf("my_json_extract"))
+        matches = call(types.JSON, opcodes.Json.EXTRACT, document, path, fallback=udf("my_json_extract"))
     empty, several = act(on_empty, mysql_error(3966, "json_value")), act(on_error, mysql_error(3967, "json_value"))
     converted = tree.Coalesce(
         t, (_convert_member(context, returning, member), act(on_error, make_range_error(returning)))
@@ -180,23 +190,23 @@ def _convert_member(context: BindContext, returning: BoundCast | None, member: E
             text = compute(text.type, partial(_keep_encodable, str(returning.charset)), text)
         if returning.length is None:
             return apply_cast(context, returning, text)
-        length = call(types.INT, {"string": "length" if target == "binary" else "char_length"}, text)
+        length = call(types.INT, opcodes.String.LENGTH if target == "binary" else opcodes.String.CHAR_LENGTH, text)
         fits = tree.Comparison(types.BOOL, (length, constant(returning.length)), operator="<=")
         return share(
             [text], tree.Case(t, (fits, apply_cast(context, replace(returning, length=None), text), constant(None)))
         )
     if target == "year":
-        return cast(t, call_udf(types.STRING, "my_json_returned", member, target, digits), "int")
-    opcode = make_opcode("json", "returned", target if t.temporal or t.integral else {"number": digits + 1})
+        return cast(t, call_udf(types.STRING, "my_json_returned", member, target, digits), opcodes.Convert.INT)
+    opcode = opcodes.Json.returned(_TARGETS[target] if t.temporal or t.integral else {"number": digits + 1})
     text = call(types.STRING, opcode, member, fallback=udf("my_json_returned", target, digits))
     return cast_to_decimal(t, text, warns=False) if target == "decimal" else apply_cast(context, returning, text)
 
 
-@row_rule("json_extract", "json_unquote", "json_length", "json_contains")
+@row_rule(*_OPCODES)
 def _build_json(context: BindContext, e: FunctionCall) -> Expr:
     """Use the opcode if the document is normalized and the call has no optional arguments."""
     is_usual = len(e.args) == FUNCTIONS[e.operation].min_args and e.values[0].type.kind == "json"
-    return call_opcode(e, {"json": e.operation.removeprefix("json_")}) if is_usual else call_python(e)
+    return call_opcode(e, _OPCODES[e.operation]) if is_usual else call_python(e)
 
 
 @row_rule("json_set")
@@ -205,7 +215,7 @@ def _build_json_set(context: BindContext, e: FunctionCall) -> Expr:
         return call_python(e)
     document, *changes = convert_arguments(e)
     operands = (_or_null(one) if at % 2 else one for at, one in enumerate(changes))
-    return call(e.type, {"json": "set"}, document, *operands, fallback=find_body(e))
+    return call(e.type, opcodes.Json.SET, document, *operands, fallback=find_body(e))
 
 
 def _or_null(value: Expr) -> Expr:
@@ -214,7 +224,7 @@ def _or_null(value: Expr) -> Expr:
 
 @row_rule("json_array")
 def _build_json_array(context: BindContext, e: FunctionCall) -> Expr:
-    return call(e.type, {"json": "array"}, *(_or_null(to_json(value)) for value in e.values), fallback=find_body(e))
+    return call(e.type, opcodes.Json.ARRAY, *(_or_null(to_json(value)) for value in e.values), fallback=find_body(e))
 
 
 @row_rule("json_object")
@@ -231,7 +241,7 @@ def _build_json_object(context: BindContext, e: FunctionCall) -> Expr:
     def unquote_keys(run: Run, *arguments: str) -> Any:
         return body.call(run, *(one if at % 2 else json.loads(one) for at, one in enumerate(arguments)))
 
-    return call(e.type, {"json": "object"}, *operands, fallback=PythonFunction(unquote_keys))
+    return call(e.type, opcodes.Json.OBJECT, *operands, fallback=PythonFunction(unquote_keys))
 
 
 @row_rule("json_valid")

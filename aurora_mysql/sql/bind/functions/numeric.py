@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from itertools import repeat
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Rounding
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, build_declared, row_rule
 from aurora_mysql.sql.bind.functions.control_flow import forward_argument
@@ -19,7 +21,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_number,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, require, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
@@ -35,6 +37,8 @@ from aurora_mysql.sql.udf.numeric import rand_seed
 #: No number has a digit this far from its point.
 _MAX_PLACES = 400
 binds_call("mod")(lambda binder, e: bind_remainder(binder, *e.args))
+_ROUNDINGS: dict[str, Rounding] = {"round": "nearest", "truncate": "truncate", "floor": "floor", "ceiling": "ceiling"}
+_LOGARITHMS = {"log": opcodes.Math.LN, "ln": opcodes.Math.LN, "log2": opcodes.Math.LOG2, "log10": opcodes.Math.LOG10}
 
 
 def _try_forward_integer(e: FunctionCall) -> BoundExpr | None:
@@ -60,7 +64,7 @@ def _bind_rounding(binder: Binder, e: FunctionCall) -> BoundExpr | None:
     return _try_forward_integer(e) if places == 0 else None
 
 
-@row_rule("round", "truncate", "floor", "ceiling")
+@row_rule(*_ROUNDINGS)
 def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
     decimals = to_int(e.values[1]) if len(e.values) > 1 else constant(0)
     if e.type.kind == "decimal" and e.args[0].type.display_scale is not None:  # its hidden digits are never kept
@@ -72,8 +76,7 @@ def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
         return wide_decimals.call_wide(e.type, "my_wide_round", [to_any_number(e.values[0])], decimals, how)
     (value,), t = to_operands(e.values[:1], e.type), e.type
     require(t.kind == "double" or value.type.kind != "double")
-    rounding = "nearest" if e.operation == "round" else e.operation
-    opcode = make_opcode("arithmetic", "round", rounding, get_signedness(value.type))
+    opcode = opcodes.Arithmetic.round(_ROUNDINGS[e.operation], get_signedness(value.type))
     has_body = t.kind == "double" and e.operation in ("round", "truncate")
     fallback = udf("my_round_double", e.operation == "round") if has_body else None
     return conform(call(value.type, opcode, value, decimals, fallback=fallback), t)
@@ -83,12 +86,12 @@ def _build_rounding(_: BindContext, e: FunctionCall) -> Expr:
 def _build_abs(_: BindContext, e: FunctionCall) -> Expr:
     if e.type.kind == "wide":
         return wide_decimals.calculate(e.type, "abs", *e.values)
-    return call(e.type, make_opcode("arithmetic", "abs", get_signedness(e.type)), *to_operands(e.values, e.type))
+    return call(e.type, opcodes.Arithmetic.abs(get_signedness(e.type)), *to_operands(e.values, e.type))
 
 
 row_rule("sign")(
     lambda _, e: call(
-        e.type, {"arithmetic": "sign"}, (to_double if e.values[0].type.kind == "wide" else to_number)(e.values[0])
+        e.type, opcodes.Arithmetic.SIGN, (to_double if e.values[0].type.kind == "wide" else to_number)(e.values[0])
     )
 )
 
@@ -104,10 +107,10 @@ def _refuse_logarithm(run: tree.Run, *_: float) -> None:
     no_logarithm(warning_token(run.ctx, None), 0)
 
 
-@row_rule("log", "ln", "log2", "log10")
+@row_rule(*_LOGARITHMS)
 def _build_log(_: BindContext, e: FunctionCall) -> Expr:
-    name, refuse = "ln" if e.operation == "log" else e.operation, tree.PythonFunction(_refuse_logarithm)
-    *base, result = (call(types.DOUBLE, {"math": name}, to_double(value), fallback=refuse) for value in e.values)
+    opcode, refuse = _LOGARITHMS[e.operation], tree.PythonFunction(_refuse_logarithm)
+    *base, result = (call(types.DOUBLE, opcode, to_double(value), fallback=refuse) for value in e.values)
     if not base:
         return result
     return share(

@@ -9,6 +9,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import get_charset
 from aurora_mysql.catalog.collations.keys import has_plain_ascii
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
@@ -24,7 +25,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import compare, to_compared_text
 from aurora_mysql.sql.bind.row_forms.conversions import call_udf, to_double, to_int, to_text, udf
 from aurora_mysql.sql.bind.row_forms.dates import find_stored_instant
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, python, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -68,7 +69,7 @@ def _build_search(context: BindContext, e: FunctionCall) -> Expr:
     )
     needs_python = is_sensitive_language(collation) or not has_plain_ascii(collation)
     if name == "find_in_set":
-        opcode, fallback = make_opcode("string", name, is_ci(collation)), udf("my_find_in_set_in", collation)
+        opcode, fallback = opcodes.String.find_in_set(is_ci(collation)), udf("my_find_in_set_in", collation)
         if needs_python:
             return tree.PythonCall(e.type, (needle, text), function=fallback)
         return call(e.type, opcode, needle, text, fallback=fallback)
@@ -76,7 +77,7 @@ def _build_search(context: BindContext, e: FunctionCall) -> Expr:
     fallback = python(lambda part, whole, first: first and search(part, whole, first, collation))
     if needs_python:
         return tree.PythonCall(e.type, (needle, text, start), function=fallback)
-    return call(e.type, make_opcode("string", "locate", is_ci(collation)), needle, text, start, fallback=fallback)
+    return call(e.type, opcodes.String.locate(is_ci(collation)), needle, text, start, fallback=fallback)
 
 
 @binds_call("substring_index")
@@ -120,10 +121,8 @@ def _check_strcmp(binder: Binder, e: FunctionCall) -> None:
 @row_rule("strcmp")
 def _build_strcmp(context: BindContext, e: FunctionCall) -> Expr:
     texts = list(map(to_compared_text, e.args))
-    greater, less = (compare(context, operator, *texts) for operator in "><")
-    return share(
-        list(map(get_operand, texts)), call(e.type, make_opcode("arithmetic", "subtract", "signed"), greater, less)
-    )
+    greater, less = compare(context, ">", *texts), compare(context, "<", *texts)
+    return share(list(map(get_operand, texts)), call(e.type, opcodes.Arithmetic.subtract("signed"), greater, less))
 
 
 @binds_call("regexp_like", "regexp_instr", "regexp_substr", "regexp_replace")

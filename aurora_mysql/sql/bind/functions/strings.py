@@ -7,6 +7,7 @@ from typing import Any
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.charsets import WIDE_CHARSETS
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import (
@@ -24,7 +25,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.casts import convert_charset
 from aurora_mysql.sql.bind.row_forms.conversions import call_udf, compute, to_int, to_number, to_text
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -53,7 +54,7 @@ def _to_numeral(value: Expr) -> Expr:
 CONVERSIONS[NUMERAL] = _to_numeral
 row_rule("bin")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 2))
 row_rule("oct")(lambda _, e: call_udf(e.type, "my_conv", *convert_arguments(e), 10, 8))
-row_rule("space")(lambda _, e: call(e.type, {"string": "repeat"}, constant(" "), to_int(e.values[0])))
+row_rule("space")(lambda _, e: call(e.type, opcodes.String.REPEAT, constant(" "), to_int(e.values[0])))
 
 
 def _list_texts(e: FunctionCall) -> list[Expr]:
@@ -72,7 +73,8 @@ def _build_concat(context: BindContext, e: FunctionCall) -> Expr:
             sizes[0] *= len(sizes) - 2
         return None if is_too_long(name, sum(sizes), warning_token(run.ctx, None)) else body.call(run, *arguments)
 
-    return call(e.type, {"string": name}, *convert_arguments(e), fallback=PythonFunction(join))
+    opcode = opcodes.String.CONCAT if name == "concat" else opcodes.String.CONCAT_WS
+    return call(e.type, opcode, *convert_arguments(e), fallback=PythonFunction(join))
 
 
 @binds_call("upper", "lower")
@@ -116,7 +118,8 @@ def _build_padding(context: BindContext, e: FunctionCall) -> Expr:
             raise tree.RestartInDuckDB  # only DuckDB's form checks the size of the result before building it
         return body.call(run, text, length, padding)
 
-    return call(e.type, {"string": e.operation}, *convert_arguments(e), fallback=tree.PythonFunction(pad))
+    opcode = opcodes.String.LPAD if e.operation == "lpad" else opcodes.String.RPAD
+    return call(e.type, opcode, *convert_arguments(e), fallback=tree.PythonFunction(pad))
 
 
 @binds_call("replace")
@@ -126,8 +129,8 @@ def _check_replace(binder: Binder, e: FunctionCall) -> None:
         comparison_collation(list(map(as_searched, e.args)), "replace", binder.context.settings.collation_connection)
 
 
-row_rule("replace")(lambda context, e: call(e.type, {"string": "replace"}, *_list_texts(e)))
-row_rule("ascii")(lambda context, e: call(e.type, {"string": "ascii"}, conversions.to_bytes(e.values[0])))
+row_rule("replace")(lambda context, e: call(e.type, opcodes.String.REPLACE, *_list_texts(e)))
+row_rule("ascii")(lambda context, e: call(e.type, opcodes.String.ASCII, conversions.to_bytes(e.values[0])))
 
 
 @row_rule("ord")
@@ -135,7 +138,7 @@ def _build_ord(_: BindContext, e: FunctionCall) -> Expr:
     (value,) = e.values
     if (codec := value.type.byte_codec) is not None:
         return call_udf(e.type, "my_first_code", value, codec)
-    return call(e.type, {"string": "ascii"}, value) if value.type.kind == "binary" else call_python(e)
+    return call(e.type, opcodes.String.ASCII, value) if value.type.kind == "binary" else call_python(e)
 
 
 @binds_syntax("char")
@@ -154,7 +157,7 @@ def _build_char(context: BindContext, e: FunctionCall) -> Expr:
     if str(charset).lower() in WIDE_CHARSETS:  # each code is a character
         units = (tree.PythonCall(types.BINARY, (to_int(value),), function=function) for value in e.values)
         texts = (tree.Coalesce(e.type, (convert_charset(context, unit, charset), constant(""))) for unit in units)
-        return call(e.type, {"string": "concat"}, *texts)
+        return call(e.type, opcodes.String.CONCAT, *texts)
     data = tree.PythonCall(types.BINARY, tuple(map(to_int, e.values)), function=function)
     return data if e.type.kind == "binary" else convert_charset(context, data, charset)
 
@@ -162,7 +165,7 @@ def _build_char(context: BindContext, e: FunctionCall) -> Expr:
 @row_rule("quote")
 def _build_quote(_: BindContext, e: FunctionCall) -> Expr:
     escaped, mark = compute(e.type, lambda text: text.translate(_QUOTED), *_list_texts(e)), constant("'")
-    return tree.Coalesce(e.type, (call(e.type, {"string": "concat"}, mark, escaped, mark), constant("NULL")))
+    return tree.Coalesce(e.type, (call(e.type, opcodes.String.CONCAT, mark, escaped, mark), constant("NULL")))
 
 
 @row_rule("format")
@@ -195,7 +198,7 @@ def _bind_trim(binder: Binder, node: exp.Trim, scope: Scope) -> BoundExpr:
 def _build_trim(context: BindContext, e: FunctionCall) -> Expr:
     value, *removed = _list_texts(e)
     side = {"ltrim": "LEADING", "rtrim": "TRAILING"}.get(e.operation) or e.keywords[0]
-    opcode = make_opcode("string", "trim", side != "TRAILING", side != "LEADING")
+    opcode = opcodes.String.trim(side != "TRAILING", side != "LEADING")
     return call(e.type, opcode, value, *(removed or [constant(" ")]))
 
 
@@ -214,7 +217,7 @@ def _build_elt(context: BindContext, e: FunctionCall) -> Expr:
 def _build_hex(context: BindContext, e: FunctionCall) -> Expr:
     if (value := e.values[0]).type.numeric:
         return compute(e.type, "{:X}".format, conversions.to_bits(value if value.type.integral else to_int(value)))
-    return call(e.type, {"string": "hex"}, conversions.to_bytes(e.values[0]))
+    return call(e.type, opcodes.String.HEX, conversions.to_bytes(e.values[0]))
 
 
 @binds_call("aes_encrypt", "aes_decrypt")

@@ -8,6 +8,7 @@ from decimal import Decimal
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZERO_DATE, ZeroDate
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.functions.calls import binds_call, binds_syntax, make_call, row_rule
@@ -38,7 +39,7 @@ from aurora_mysql.sql.bind.row_forms.dates import (
     to_local,
     to_utc,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, require, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, python, require, share
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.calls import FunctionCall
@@ -62,10 +63,23 @@ from aurora_mysql.sql.udf.locales import DEFAULT_LOCALE
 from aurora_mysql.sql.udf.temporal_text import read_moment
 
 _DATE_FIELDS = {
-    "year": "year", "quarter": "quarter", "month": "month", "dayofmonth": "day", "day": "day", "to_days": "to_days",
-    "dayofyear": "day_of_year", "dayofweek": "day_of_week", "weekday": "weekday", "last_day": "last_day",
-}  # fmt: skip
-_TIME_FIELDS = ("hour", "minute", "second", "microsecond")
+    "year": opcodes.Date.YEAR,
+    "quarter": opcodes.Date.QUARTER,
+    "month": opcodes.Date.MONTH,
+    "dayofmonth": opcodes.Date.DAY,
+    "day": opcodes.Date.DAY,
+    "to_days": opcodes.Date.TO_DAYS,
+    "dayofyear": opcodes.Date.DAY_OF_YEAR,
+    "dayofweek": opcodes.Date.DAY_OF_WEEK,
+    "weekday": opcodes.Date.WEEKDAY,
+    "last_day": opcodes.Date.LAST_DAY,
+}
+_TIME_FIELDS = {
+    "hour": opcodes.Date.HOUR,
+    "minute": opcodes.Date.MINUTE,
+    "second": opcodes.Date.SECOND,
+    "microsecond": opcodes.Date.MICROSECOND,
+}
 #: TO_DAYS('0001-01-01')
 _FIRST_DAY = 366
 #: GET_FORMAT's patterns for a DATE, a TIME and a DATETIME.
@@ -82,13 +96,16 @@ def _extract(context: BindContext, e: FunctionCall, field: str) -> Expr:
     (value,) = e.values
     if field in _TIME_FIELDS:
         return call(
-            e.type, {"date": field}, value if value.type.temporal else to_time(value), fallback=zero_dates.FIELDS[field]
+            e.type,
+            _TIME_FIELDS[field],
+            value if value.type.temporal else to_time(value),
+            fallback=zero_dates.FIELDS[field],
         )
     require(field in _DATE_FIELDS)
-    if (name := _DATE_FIELDS[field]) in zero_dates.FIELDS:
+    if (opcode := _DATE_FIELDS[field]).name in zero_dates.FIELDS:
         date = check_date(value, get_field_rules(context.settings, value.type))
-        return call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name])
-    return call(e.type, {"date": name}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
+        return call(e.type, opcode, date, fallback=zero_dates.FIELDS[opcode.name])
+    return call(e.type, opcode, check_calendar_date(value), fallback=zero_dates.TO_NULL)
 
 
 row_rule(*_DATE_FIELDS, *_TIME_FIELDS)(lambda context, e: _extract(context, e, e.operation))
@@ -120,9 +137,11 @@ def _build_extract(context: BindContext, e: FunctionCall) -> Expr:
     if field != "year_month":
         return _extract(context, e, field)
     date = check_date(value, get_field_rules(context.settings, value.type))
-    year, month = (call(e.type, {"date": name}, date, fallback=zero_dates.FIELDS[name]) for name in ("year", "month"))
-    hundreds = call(e.type, make_opcode("arithmetic", "multiply", "signed"), year, constant(100))
-    return share([date], call(e.type, make_opcode("arithmetic", "add", "signed"), hundreds, month))
+    year, month = (
+        call(e.type, _DATE_FIELDS[name], date, fallback=zero_dates.FIELDS[name]) for name in ("year", "month")
+    )
+    hundreds = call(e.type, opcodes.Arithmetic.multiply("signed"), year, constant(100))
+    return share([date], call(e.type, opcodes.Arithmetic.add("signed"), hundreds, month))
 
 
 @row_rule("week", "yearweek")
@@ -151,10 +170,10 @@ row_rule("get_format")(lambda _, e: constant(e.keywords[0] if e.keywords else No
 @row_rule("datediff")
 def _build_datediff(_: BindContext, e: FunctionCall) -> Expr:
     days = (
-        call(types.INT, {"date": "to_days"}, check_calendar_date(value), fallback=zero_dates.TO_NULL)
+        call(types.INT, opcodes.Date.TO_DAYS, check_calendar_date(value), fallback=zero_dates.TO_NULL)
         for value in e.values
     )
-    return call(e.type, make_opcode("arithmetic", "subtract", "signed"), *days)
+    return call(e.type, opcodes.Arithmetic.subtract("signed"), *days)
 
 
 @binds_call("date", "timestamp")
@@ -201,8 +220,8 @@ def _build_str_to_date(_: BindContext, e: FunctionCall) -> Expr:
     parse = udf("my_str_to_date", *e.keywords, warns=True)
     parsed = tree.PythonCall(types.datetime(6), tuple(map(to_text, e.values)), function=zero_dates.decode_result(parse))
     if e.type.kind == "time":
-        return compute(e.type, lambda time: time - dt.datetime.min, cast(parsed.type, parsed, "datetime"))
-    return cast(e.type, parsed, "date", fallback=zero_dates.TO_DATE) if e.type.kind == "date" else parsed
+        return compute(e.type, lambda time: time - dt.datetime.min, cast(parsed.type, parsed, opcodes.Convert.DATETIME))
+    return cast(e.type, parsed, opcodes.Convert.DATE, fallback=zero_dates.TO_DATE) if e.type.kind == "date" else parsed
 
 
 def _to_clamped_time(e: FunctionCall, seconds: Expr) -> Expr:
@@ -307,7 +326,7 @@ def _format(context: BindContext, t: SqlType, value: Expr, pattern: Expr) -> Exp
         function = zero_dates.encode_argument(udf("my_locale_date_format", locale))
         return tree.PythonCall(t, (date, pattern), function=function)
     fallback = zero_dates.encode_argument(python(temporal_format.date_format))
-    return call(t, {"date": "format"}, date, pattern, fallback=fallback)
+    return call(t, opcodes.Date.FORMAT, date, pattern, fallback=fallback)
 
 
 row_rule("date_format")(lambda context, e: _format(context, e.type, *e.values))
@@ -341,7 +360,7 @@ def _to_instant(context: BindContext, e: BoundExpr, local: Expr) -> Expr:
 
 @row_rule("unix_timestamp")
 def _build_unix_timestamp(context: BindContext, e: FunctionCall) -> Expr:
-    t, opcode = e.type, make_opcode("date", "to_epoch", e.type.scale)
+    t, opcode = e.type, opcodes.Date.to_epoch(e.type.scale)
     if not e.args:
         return call(t, opcode, tree.CurrentTime(types.datetime()))
     # An invalid date, or one outside the range of Unix times, gives 0.
@@ -372,7 +391,7 @@ def _convert_epoch(seconds: float) -> dt.datetime | None:
 def _build_from_unixtime(context: BindContext, e: FunctionCall) -> Expr:
     value, *pattern = e.values
     if value.type.integral:
-        utc = call(types.datetime(), {"date": "from_epoch"}, to_int(value), fallback=python(_convert_epoch))
+        utc = call(types.datetime(), opcodes.Date.FROM_EPOCH, to_int(value), fallback=python(_convert_epoch))
     else:
         utc = compute(types.datetime(6), _convert_epoch, to_double(value))
     local = to_local(utc, context.settings)

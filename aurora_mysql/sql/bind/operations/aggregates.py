@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Protocol
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.operands import AggregateFunction
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.grouped_values import normalize_names
@@ -19,7 +21,7 @@ from aurora_mysql.sql.bind.operations.operators import make_quotient
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.conversions import make_equality_key, make_order_term, to_displayed, to_text, udf
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, failure, require
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, failure, require
 from aurora_mysql.sql.bind.scope import Grouping, Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, drop_branch_text, get_operand
@@ -33,10 +35,27 @@ from aurora_mysql.sql.type_rules.aggregates import derive_aggregate_type
 from aurora_mysql.sql.type_rules.collations import check_mix, inherit_collation
 from aurora_mysql.sql.type_rules.types import SqlType
 
-#: Creates the node of one aggregate, as a part of a group or of a window.
-Maker = Callable[..., Expr]
-_VARIANCES = {"std": "var_pop", "stddev": "var_pop", "stddev_pop": "var_pop", "variance": "var_pop"}
+_BIT_AGGREGATES: dict[str, AggregateFunction] = {"bit_and": "bit_and", "bit_or": "bit_or", "bit_xor": "bit_xor"}
+_VARIANCES: dict[str, AggregateFunction] = {
+    "std": "var_pop",
+    "stddev": "var_pop",
+    "stddev_pop": "var_pop",
+    "variance": "var_pop",
+}
 _VARIANCES |= {"var_pop": "var_pop", "stddev_samp": "var_samp", "var_samp": "var_samp"}
+
+
+class Maker(Protocol):
+    """Adds an aggregate of `value` to a query's groups or windows, and returns its result."""
+
+    def __call__(
+        self,
+        t: SqlType,
+        value: Expr,
+        function: AggregateFunction,
+        distinct: tuple[Expr, ...] = (),
+        order: tuple[OrderTerm, ...] = (),
+    ) -> Expr: ...
 
 
 def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr:
@@ -69,8 +88,16 @@ def bind_aggregate(binder: Binder, node: exp.Expression, scope: Scope) -> BoundE
         # Without GROUP BY, the items before a subquery that aggregates the outer rows were not checked.
         return binder.add_row_form(e, None)
 
-    def make(t: SqlType, value: Expr, function: Any, **options: Any) -> Expr:
-        scope.aggregates.append(Aggregate(t, (value,), block=scope.block, function=function, **options))
+    def make(
+        t: SqlType,
+        value: Expr,
+        function: AggregateFunction,
+        distinct: tuple[Expr, ...] = (),
+        order: tuple[OrderTerm, ...] = (),
+    ) -> Expr:
+        scope.aggregates.append(
+            Aggregate(t, (value,), block=scope.block, function=function, distinct=distinct, order=order)
+        )
         return scope.aggregates[-1]
 
     return binder.add_row_form(e, lambda _, e: compute_aggregate(e, e.values, make))
@@ -96,8 +123,8 @@ def _bind_rollup_flags(context: BindContext, node: exp.Expression, scope: Scope)
             context.warn_extension(mysql_error(3602, position))
     for number in numbers:
         flag = tree.RollupKey(types.INT, block=scope.block, number=number, is_flag=True)
-        shifted = call(types.INT, {"arithmetic": "shift_left"}, result, constant(1))
-        result = call(types.INT, {"arithmetic": "bit_or"}, shifted, flag)
+        shifted = call(types.INT, opcodes.Arithmetic.SHIFT_LEFT, result, constant(1))
+        result = call(types.INT, opcodes.Arithmetic.BIT_OR, shifted, flag)
     return RollupFlags("grouping", types.INT, block=scope.block, numbers=numbers, row_form=result)
 
 
@@ -204,16 +231,16 @@ def compute_aggregate(e: BoundAggregate | BoundWindow, values: Sequence[Expr], m
         )
     if name in _VARIANCES:
         variance = make(t, conversions.to_double(value), _VARIANCES[name])
-        return call(t, {"math": "sqrt"}, variance) if name.startswith("std") else variance
-    if name in ("bit_and", "bit_or", "bit_xor"):
+        return call(t, opcodes.Math.SQRT, variance) if name.startswith("std") else variance
+    if name in _BIT_AGGREGATES:
         require(value.type.integral or value.type.kind == "null")
-        return make(t, conversions.to_bits(value), name)
+        return make(t, conversions.to_bits(value), _BIT_AGGREGATES[name])
     require(name in ("json_arrayagg", "json_objectagg"))
     return _compute_json_aggregate(values, make)
 
 
 def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
-    concat = partial(call, types.JSON, {"string": "concat"})
+    concat = partial(call, types.JSON, opcodes.String.CONCAT)
     element = tree.Coalesce(types.JSON, (conversions.to_json(values[-1]), constant("null")))
     if len(values) == 1:
         return concat(constant("["), make(types.JSON, element, {"join": ", "}), constant("]"))
@@ -226,11 +253,12 @@ def _compute_json_aggregate(values: Sequence[Expr], make: Maker) -> Expr:
 
 
 def _compute_group_concat(e: GroupConcat, values: Sequence[Expr], make: Maker) -> Expr:
-    require(isinstance(e.separator, str))
+    if not isinstance(e.separator, str):
+        raise NoRowFormError
     texts = [to_text(drop_branch_text(value)) for value in values]
-    text = texts[0] if len(texts) == 1 else call(types.STRING, {"string": "concat"}, *texts)
+    text = texts[0] if len(texts) == 1 else call(types.STRING, opcodes.String.CONCAT, *texts)
     compared = values if e.is_distinct else ()
     order = (*make_order_terms(e.order), *map(make_order_term, compared))
     joined = make(e.type, text, {"join": e.separator}, distinct=tuple(map(make_equality_key, compared)), order=order)
     cut = udf("my_group_cut", warns=True)
-    return call(e.type, {"string": "limit_length"}, joined, constant(e.max_bytes), fallback=cut)
+    return call(e.type, opcodes.String.LIMIT_LENGTH, joined, constant(e.max_bytes), fallback=cut)

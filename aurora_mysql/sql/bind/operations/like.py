@@ -5,11 +5,12 @@ from __future__ import annotations
 from sqlglot import exp
 
 from aurora_mysql.catalog.collations.keys import is_accent_sensitive, is_binary_collation, is_language_collation
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.conversions import to_bytes, to_text, udf
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, logic, make_opcode, python
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, negate, python
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
@@ -74,15 +75,15 @@ def _make_like(context: BindContext, like: BoundLike) -> Expr:
     if like.escape is None or "bit" in kinds:
         raise NoRowFormError
     result = (_match_bytes if "binary" in kinds else _match_text)(context, e, pattern, like.escape)
-    return logic("not", result) if like.is_negated else result
+    return negate(result) if like.is_negated else result
 
 
 def _match_text(context: BindContext, e: BoundExpr, pattern: BoundExpr, escape: str) -> Expr:
     collation = collation_of(as_searched(e), pattern) or context.settings.collation_connection
     operands, fallback = (to_text(get_operand(e)), to_text(get_operand(pattern))), udf("my_like_in", escape, collation)
-    opcode = make_opcode("string", "like", is_ci(collation))
+    opcode = opcodes.String.like(is_ci(collation))
     if len(escape) == 1 and escape in _PLAIN_ESCAPES:
-        operands = operands[0], call(operands[1].type, {"string": "like_escape"}, operands[1], constant(escape))
+        operands = operands[0], call(operands[1].type, opcodes.String.LIKE_ESCAPE, operands[1], constant(escape))
         escape, fallback = "\\", udf("my_like_in", "\\", collation)
     if escape != "\\" or is_language_collation(collation) or collation.partition("_")[0] not in _PREFIX_CHARSETS:
         return tree.PythonCall(types.BOOL, operands, function=fallback)
@@ -95,7 +96,7 @@ def _match_bytes(context: BindContext, e: BoundExpr, pattern: BoundExpr, escape:
     operands, fallback = (to_bytes(get_operand(e)), to_bytes(get_operand(pattern))), udf("my_like_bytes", escape)
     if escape != "\\":
         return tree.PythonCall(types.BOOL, operands, function=fallback)
-    opcode, collation = make_opcode("string", "like_bytes"), e.type.collation
+    opcode, collation = opcodes.String.LIKE_BYTES, e.type.collation
     if e.type.kind == "binary" and e.origin is not None and _can_search_prefix(context, "binary", e, operands[1]):
         return tree.PrefixMatch(types.BOOL, operands, opcode=opcode, fallback=fallback, collation=None)
     result = call(types.BOOL, opcode, *operands, fallback=fallback)
@@ -103,7 +104,7 @@ def _match_bytes(context: BindContext, e: BoundExpr, pattern: BoundExpr, escape:
     text = operands[1]
     while isinstance(text, tree.Relabel):
         text = text.operands[0]
-    if isinstance(text, tree.Cast) and text.opcode == {"convert": "bytes"}:
+    if isinstance(text, tree.Cast) and text.opcode == opcodes.Convert.BYTES:
         text = text.operands[0]
         is_plain = e.type.kind == "string" and e.type.byte_codec is None and not is_language_collation(collation)
         if is_plain and collation and e.origin is not None and _can_search_prefix(context, collation, e, text):

@@ -8,6 +8,8 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Signedness
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.operations.implicit_casts import prepare_bits, prepare_number, prepare_operand
@@ -29,8 +31,6 @@ from aurora_mysql.sql.bind.row_forms.nodes import (
     call,
     constant,
     failure,
-    logic,
-    make_opcode,
     require,
     share,
 )
@@ -59,10 +59,18 @@ from aurora_mysql.sql.type_rules.numbers import (
 from aurora_mysql.sql.type_rules.types import SqlType
 from aurora_mysql.sql.udf.diagnostics import division_by_zero
 
-#: The opcodes of the operations.
-_SUMS_AND_PRODUCTS = {"add": "add", "sub": "subtract", "mul": "multiply"}
-_SHIFTS = {"bitwiseleftshift": "shift_left", "bitwiserightshift": "shift_right"}
-_BIT_OPERATORS = {"bitwiseand": "bit_and", "bitwiseor": "bit_or", "bitwisexor": "bit_xor", **_SHIFTS}
+_SUMS_AND_PRODUCTS = {
+    "add": opcodes.Arithmetic.add,
+    "sub": opcodes.Arithmetic.subtract,
+    "mul": opcodes.Arithmetic.multiply,
+}
+_SHIFTS = {"bitwiseleftshift": opcodes.Arithmetic.SHIFT_LEFT, "bitwiserightshift": opcodes.Arithmetic.SHIFT_RIGHT}
+_BIT_OPERATORS = {
+    "bitwiseand": opcodes.Arithmetic.BIT_AND,
+    "bitwiseor": opcodes.Arithmetic.BIT_OR,
+    "bitwisexor": opcodes.Arithmetic.BIT_XOR,
+    **_SHIFTS,
+}
 _BIT_SYMBOLS = {"bitwiseand": "&", "bitwiseor": "|", "bitwisexor": "^"}
 _OVERFLOWS = {
     kind: failure(1690, name, "expression")
@@ -70,7 +78,7 @@ _OVERFLOWS = {
 }
 
 
-def get_signedness(t: SqlType) -> str:
+def get_signedness(t: SqlType) -> Signedness:
     return "unsigned" if t.kind in ("uint", "bit") else "signed"
 
 
@@ -141,8 +149,8 @@ def _make_arithmetic(_: BindContext, e: BoundExpr) -> Expr:
         operands = _to_wide_operands(e)
         if e.operation == "mul":
             return wide_decimals.call_wide(e.type, "my_wide_product", operands, constant(types.MAX_SCALE))
-        return wide_decimals.calculate(e.type, _SUMS_AND_PRODUCTS[e.operation], *operands)
-    opcode = make_opcode("arithmetic", _SUMS_AND_PRODUCTS[e.operation], get_signedness(e.type))
+        return wide_decimals.calculate(e.type, "add" if e.operation == "add" else "subtract", *operands)
+    opcode = _SUMS_AND_PRODUCTS[e.operation](get_signedness(e.type))
     return call(e.type, opcode, *to_operands(e.values, e.type), fallback=_OVERFLOWS.get(e.type.kind))
 
 
@@ -171,7 +179,7 @@ def _divide_wide(context: BindContext, e: BoundExpr, name: str, *options: int) -
 
 def make_quotient(t: SqlType, operands: Sequence[Expr], fallback: PythonFunction | None = None) -> Expr:
     """Divide. An exact quotient with more digits than it displays is truncated, and any other is rounded."""
-    opcode = make_opcode("arithmetic", "divide", t.scale, "nearest" if t.display_scale is None else "truncate")
+    opcode = opcodes.Arithmetic.divide(t.scale, "nearest" if t.display_scale is None else "truncate")
     return call(t, opcode, *to_operands(operands, t), fallback=fallback)
 
 
@@ -203,7 +211,7 @@ def _make_integer_division(context: BindContext, e: BoundExpr) -> Expr:
     divide = _handle_zero_divisor(context, e.type, partial(wide_decimals.divide_to_integer, e.type))
     if any(value.type.kind == "wide" for value in e.values):
         return tree.PythonCall(e.type, tuple(map(to_any_number, map(to_displayed, e.values))), function=divide)
-    opcode = make_opcode("arithmetic", "integer_divide", get_signedness(e.type))
+    opcode = opcodes.Arithmetic.integer_divide(get_signedness(e.type))
     return call(e.type, opcode, *map(to_number, e.values), fallback=divide)
 
 
@@ -220,7 +228,7 @@ def _make_remainder(context: BindContext, e: BoundExpr) -> Expr:
     if e.type.kind == "wide":
         return _divide_wide(context, e, "my_wide_remainder")
     operands = to_operands(e.values, e.type)
-    return call(e.type, {"arithmetic": "modulo"}, *operands, fallback=_handle_zero_divisor(context, e.type))
+    return call(e.type, opcodes.Arithmetic.MODULO, *operands, fallback=_handle_zero_divisor(context, e.type))
 
 
 @binds(exp.Neg)
@@ -240,7 +248,7 @@ def _make_negation(_: BindContext, e: BoundExpr) -> Expr:
     (value,) = to_operands(e.values, e.type)
     if e.type.kind == "decimal" and value.type.integral:
         value = conform(value, e.type)
-    return tree.Cast(e.type, (value,), opcode={"arithmetic": "negate"}, fallback=_OVERFLOWS.get(e.type.kind))
+    return tree.Cast(e.type, (value,), opcode=opcodes.Arithmetic.NEGATE, fallback=_OVERFLOWS.get(e.type.kind))
 
 
 @binds(exp.BitwiseAnd, exp.BitwiseOr, exp.BitwiseXor, exp.BitwiseLeftShift, exp.BitwiseRightShift, exp.BitwiseNot)
@@ -264,8 +272,8 @@ def _make_bit_operation(_: BindContext, e: BoundExpr) -> Expr:
     if e.type.kind == "binary":
         return _make_bytes_operation(e)
     if e.operation == "bitwisenot":
-        return call(e.type, {"arithmetic": "bit_xor"}, to_bits(e.values[0]), constant(2**64 - 1))
-    return call(e.type, {"arithmetic": _BIT_OPERATORS[e.operation]}, *map(to_bits, e.values))
+        return call(e.type, opcodes.Arithmetic.BIT_XOR, to_bits(e.values[0]), constant(2**64 - 1))
+    return call(e.type, _BIT_OPERATORS[e.operation], *map(to_bits, e.values))
 
 
 @binds(exp.Xor)
@@ -290,4 +298,4 @@ def make_logic(_: BindContext, e: BoundExpr) -> Expr:
     conditions = tuple(map(to_condition, e.values))
     if isinstance(e, BoundConnective):
         return (tree.And if e.operation == "and" else tree.Or)(types.BOOL, conditions)
-    return logic(e.operation, *conditions)
+    return call(types.BOOL, opcodes.Logic.XOR if e.operation == "xor" else opcodes.Logic.NOT, *conditions)

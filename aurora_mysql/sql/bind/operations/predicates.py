@@ -8,6 +8,7 @@ from itertools import cycle
 from sqlglot import exp
 
 from aurora_mysql.catalog.values.zero_date import ZERO_DATE
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.names import is_bound_value
@@ -26,7 +27,7 @@ from aurora_mysql.sql.bind.row_forms.comparisons import (
     to_searched,
 )
 from aurora_mysql.sql.bind.row_forms.conversions import to_condition, to_double, to_number
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, negate, share
 from aurora_mysql.sql.bind.row_forms.repetitions import apply_repetition
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
@@ -56,7 +57,8 @@ from aurora_mysql.sql.type_rules.comparisons import (
 from aurora_mysql.sql.type_rules.numbers import derive_number_type
 from aurora_mysql.sql.type_rules.typed import Operand, Typed
 
-_MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
+_BETWEEN: tuple[ComparisonOperator, ComparisonOperator] = ">=", "<="
+_MIRRORED: dict[ComparisonOperator, ComparisonOperator] = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 def _pair_items(
@@ -128,11 +130,11 @@ def _make_is(_: BindContext, e: BoundIs) -> Expr:
     (value,) = e.values
     if e.test in ("TRUE", "FALSE"):
         expected = constant(int(e.test == "FALSE"))
-        return tree.Comparison(types.BOOL, (logic("not", to_condition(value)), expected), operator="<=>")
+        return tree.Comparison(types.BOOL, (negate(to_condition(value)), expected), operator="<=>")
     if e.finds_zero_date:
         is_zero = tree.Comparison(types.BOOL, (value, tree.Constant(types.DATE, value=ZERO_DATE)), operator="=")
         return tree.Or(types.BOOL, (is_null(value), is_zero))
-    return is_null(value) if e.test == "NULL" else logic("not", is_null(value))
+    return is_null(value) if e.test == "NULL" else negate(is_null(value))
 
 
 @binds(exp.Between)
@@ -141,7 +143,7 @@ def _bind_between(binder: Binder, node: exp.Between, scope: Scope) -> BoundExpr:
     check_mix(context.settings, args, "between")
     args = prepare_range(binder, args)
     prepared: list[Typed] = prepare_between(context.settings, args, _collate, _to_number, as_searched)
-    for operator, limit in zip((">=", "<="), prepared[1:], strict=True):
+    for operator, limit in zip(_BETWEEN, prepared[1:], strict=True):
         check_comparison(context, operator, prepared[0], limit, is_listed=True)
     return binder.add_row_form(BoundExpr("between", types.BOOL, args), _make_between)
 
@@ -171,7 +173,7 @@ def _make_between(context: BindContext, e: BoundExpr) -> Expr:
         tests = (tree.Comparison(types.BOOL, pair, operator="<=") for pair in ((low, value), (value, high)))
         return share([value], tree.And(types.BOOL, tuple(tests)))
     args = prepare_between(context.settings, e.args, _apply_collation, _convert_to_number, to_searched)
-    limits = (compare(context, operator, args[0], args[at], is_listed=True) for at, operator in ((1, ">="), (2, "<=")))
+    limits = (compare(context, operator, args[0], args[at], is_listed=True) for at, operator in enumerate(_BETWEEN, 1))
     return share(e.values[:1], tree.And(types.BOOL, tuple(limits)))
 
 

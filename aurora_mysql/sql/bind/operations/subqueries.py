@@ -8,12 +8,13 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.output import EXACT, NAMELESS, mark_merged
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms.comparisons import COMPARISONS, check_comparison, compare_rows
-from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, logic, share
+from aurora_mysql.sql.bind.row_forms.nodes import constant, is_null, negate, share
 from aurora_mysql.sql.bind.rules import binds
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bind.stateful import StatefulStatement
@@ -31,7 +32,14 @@ from aurora_mysql.sql.plan.dependencies import resolve
 from aurora_mysql.sql.type_rules import types
 from aurora_mysql.sql.type_rules.typed import Operand
 
-_NEGATED = {"=": "<>", "<>": "=", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
+_NEGATED: dict[ComparisonOperator, ComparisonOperator] = {
+    "=": "<>",
+    "<>": "=",
+    "<": ">=",
+    "<=": ">",
+    ">": "<=",
+    ">=": "<",
+}
 
 
 def _bind_query(binder: Binder, node: exp.Expression, scope: Scope, width: int | None) -> tuple[BoundQuery, tree.Query]:
@@ -82,7 +90,12 @@ def bind_exists(binder: Binder, node: exp.Expression, scope: Scope) -> BoundExpr
 
 
 def compare_with_query(
-    binder: Binder, operation: str, operator: str, left: Sequence[exp.Expression], node: exp.Expression, scope: Scope
+    binder: Binder,
+    operation: str,
+    operator: ComparisonOperator,
+    left: Sequence[exp.Expression],
+    node: exp.Expression,
+    scope: Scope,
 ) -> BoundExpr:
     """Bind the comparison of `left` with the rows of a query. `BoundSubquery` lists the operations."""
     has_limit = node.args.get("limit") is not None
@@ -114,7 +127,7 @@ def compare_with_query(
             e, partial(_compare_with_row, rows) if binder.context.plan_ctx.stores_values else None
         )
     if operation == "all":
-        return binder.add_row_form(e, lambda context, _: logic("not", _quantify(context, e, rows, _NEGATED[operator])))
+        return binder.add_row_form(e, lambda context, _: negate(_quantify(context, e, rows, _NEGATED[operator])))
     return binder.add_row_form(e, lambda context, _: _quantify(context, e, rows, operator))
 
 
@@ -130,7 +143,7 @@ def _supply_comparison(
 
 
 def _compare_with_source(
-    context: BindContext, e: BoundSubquery, query: tree.Query, operator: str
+    context: BindContext, e: BoundSubquery, query: tree.Query, operator: ComparisonOperator
 ) -> tuple[DerivedSource, Expr]:
     source = DerivedSource("", query, len(e.query.columns))
     refs = (ColumnRef(column.type, source=source, position=at) for at, column in enumerate(e.query.columns))
@@ -151,7 +164,7 @@ def _compare_with_row(query: tree.Query, context: BindContext, e: BoundSubquery)
     return tree.Coalesce(types.BOOL, (tree.Scalar(types.BOOL, query=Select(sources=source, items=(test,))), empty))
 
 
-def _quantify(context: BindContext, e: BoundSubquery, query: tree.Query, operator: str) -> Expr:
+def _quantify(context: BindContext, e: BoundSubquery, query: tree.Query, operator: ComparisonOperator) -> Expr:
     """Return ``left operator ANY (query)`` as a search for a row for which the comparison is true, or else NULL."""
 
     def select_where(*, is_unknown: bool) -> tuple[Select, Expr]:

@@ -13,6 +13,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.json_tags import strip_tags
 from aurora_mysql.catalog.values.wide_decimal import strip_padding
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.operations.literals import bind_constant
 from aurora_mysql.sql.bind.protocols import Binder
@@ -39,6 +40,7 @@ _VARIABLE_DIGITS = 20
 _SECONDS = types.fixed_double(6)
 #: Functions that show a string's character set or bytes, and don't pass the string on.
 _READS_CHARSET = frozenset(("charset", "collation", "hex", "length", "octet_length", "bit_length"))
+_OPCODES = {"found_rows": opcodes.Session.FOUND_ROWS, "last_insert_id": opcodes.Session.LAST_INSERT_ID}
 
 
 def bind_session_value(
@@ -47,8 +49,8 @@ def bind_session_value(
     """Bind the value that `read` returns in each execution."""
     e = SessionValue(operation, t, args, read=read, is_long=is_long, has_literals=t.kind == "string")
     function = PythonFunction(lambda run: read(run.ctx, run.tx))
-    if operation in ("found_rows", "last_insert_id") and not args:
-        e.row_form = tree.Call(t, opcode={"session": operation}, fallback=function)
+    if operation in _OPCODES and not args:
+        e.row_form = tree.Call(t, opcode=_OPCODES[operation], fallback=function)
     else:
         e.row_form = tree.PythonCall(t, function=function)
     return e
@@ -140,7 +142,7 @@ def _make_read(name: str, t: SqlType, *, is_stateful: bool) -> Expr:
         exact, function=PythonFunction(lambda run: _read(name, t, run.ctx, None)), is_stateful=is_stateful
     )
     return (
-        tree.RoundedVariable(t, (value,), opcode={"convert": "int" if t.kind == "int" else "number"})
+        tree.RoundedVariable(t, (value,), opcode=opcodes.Convert.INT if t.kind == "int" else opcodes.Convert.NUMBER)
         if t.integral
         else value
     )

@@ -5,10 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any
+from typing import get_args
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.operands import AggregateFunction, Ranking
 from aurora_mysql.errors import mysql_error, unsupported
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.named_windows import UNNAMED, resolve_window
@@ -22,7 +24,7 @@ from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions
 from aurora_mysql.sql.bind.row_forms.conversions import make_order_term
 from aurora_mysql.sql.bind.row_forms.dates import make_shift_opcode
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, make_opcode, require
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, require
 from aurora_mysql.sql.bind.scope import Scope
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.analysis import has_subquery
@@ -40,6 +42,7 @@ from aurora_mysql.sql.udf.temporal import interval_parts
 _FRAME_SIDES = ("PRECEDING", "CURRENT", "FOLLOWING")
 _FRAME_DISTANCE = re.compile(r"[+-]?([0-9]{1,65}(\.[0-9]*)?|\.[0-9]+)([eE][+-]?[0-9]{1,2})?")
 _MIN_ARGUMENTS = {"ntile": 1, "lag": 1, "lead": 1, "first_value": 1, "last_value": 1, "nth_value": 2}
+_RANKINGS: dict[str, Ranking] = {name: name for name in get_args(Ranking)}
 
 
 def bind_window(binder: Binder, node: exp.Window, scope: Scope) -> BoundExpr:
@@ -183,7 +186,7 @@ def _compute_window(e: BoundWindow, scope: Scope) -> Expr:
         bounds = _compute_bound(frame, frame.start, order), _compute_bound(frame, frame.end, order)
     keys = tuple(conversions.make_sort_key(value) for value in groups)
 
-    def add(t: SqlType, function: str, *operands: Expr, aggregate: Aggregate | None = None) -> Expr:
+    def add(t: SqlType, function: tree.WindowName, *operands: Expr, aggregate: Aggregate | None = None) -> Expr:
         window = tree.WindowCall(
             t,
             operands,
@@ -197,19 +200,27 @@ def _compute_window(e: BoundWindow, scope: Scope) -> Expr:
         scope.window_calls.append(window)
         return window
 
-    def make(t: SqlType, value: Expr, function: Any, **options: Any) -> Expr:
-        return add(t, "aggregate", aggregate=Aggregate(t, (value,), block=scope.block, function=function, **options))
+    def make(
+        t: SqlType,
+        value: Expr,
+        function: AggregateFunction,
+        distinct: tuple[Expr, ...] = (),
+        order: tuple[OrderTerm, ...] = (),
+    ) -> Expr:
+        aggregate = Aggregate(t, (value,), block=scope.block, function=function, distinct=distinct, order=order)
+        return add(t, "aggregate", aggregate=aggregate)
 
     if name not in WINDOW_ONLY:
         return compute_aggregate(e, values, make)
     if name in ("lag", "lead"):
         value, distance, default = [*values, *(constant(1), constant(None))[len(values) - 1 :]]
-        return add(
-            t, name, conversions.convert(value, t), conversions.to_int(distance), conversions.convert(default, t)
-        )
+        operands = conversions.convert(value, t), conversions.to_int(distance), conversions.convert(default, t)
+        return add(t, "lag" if name == "lag" else "lead", *operands)
     if name in ("first_value", "nth_value"):
         return add(t, "nth_value", values[0], conversions.to_int(values[1]) if values[1:] else constant(1))
-    return add(t, name, *(map(conversions.to_int, values) if name == "ntile" else values))
+    if name == "ntile":
+        return add(t, "ntile", *map(conversions.to_int, values))
+    return add(t, "last_value" if name == "last_value" else _RANKINGS[name], *values)
 
 
 def _compute_bound(frame: Frame, edge: FrameEdge, order: Sequence[OrderTerm]) -> FrameBound:
@@ -227,4 +238,4 @@ def _compute_bound(frame: Frame, edge: FrameEdge, order: Sequence[OrderTerm]) ->
     require(key.type.numeric)
     step: Expr = tree.Constant(types.decimal(38, 0), value=sign * Decimal(distance))
     operands = map(conversions.to_double, (key, step)) if key.type.kind in ("double", "float") else (key, step)
-    return call(key.type, make_opcode("arithmetic", "add", "signed"), *operands)
+    return call(key.type, opcodes.Arithmetic.add("signed"), *operands)

@@ -7,6 +7,7 @@ from decimal import Decimal
 from functools import partial
 
 from aurora_mysql.catalog.collations.charsets import BMP_CHARSETS, NON_UTF8_CODECS, WIDE_CHARSETS, get_charset
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms import dates, zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -49,11 +50,12 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
         case "decimal":
             return cast_to_decimal(t, unwrap_json(value), warns=True)
         case "double" | "float":
-            return cast(t, to_double(value), t.kind, fallback=failure(1690, "DOUBLE", "expression"))
+            opcode = opcodes.Convert.FLOAT if t.kind == "float" else opcodes.Convert.DOUBLE
+            return cast(t, to_double(value), opcode, fallback=failure(1690, "DOUBLE", "expression"))
         case "geometry":
             return call_udf(t, "my_geometry_cast", to_bytes(value), types.result_type(t).name)
         case "json" if value.type.kind == "string" and not value.type.is_enum_or_set:
-            return call(t, {"json": "normalize"}, to_text(value), fallback=udf("my_json_normal"))
+            return call(t, opcodes.Json.NORMALIZE, to_text(value), fallback=udf("my_json_normal"))
         case "json" if value.type.kind == "binary" and not value.type.is_geometry:
             return call_udf(t, "my_json_from_bytes", to_bytes(value), types.result_type(value.type).name)
         case "json":
@@ -66,7 +68,9 @@ def apply_cast(context: BindContext, e: BoundCast, value: Expr) -> Expr:
         case "string":
             require(t.kind == "string")
             text, cut = convert_charset(context, value, e.charset), udf("my_char_cast", warns=True)
-            return text if length is None else call(t, {"string": "limit_length"}, text, constant(length), fallback=cut)
+            return (
+                text if length is None else call(t, opcodes.String.LIMIT_LENGTH, text, constant(length), fallback=cut)
+            )
     return dates.convert(context, t, value)
 
 
@@ -76,16 +80,15 @@ def _cast_to_integer(e: BoundCast, value: Expr) -> Expr:
         if is_text:
             return call_udf(t, "my_text_year", to_text(value), warns=True)
         if value.type.temporal:
-            value = call(types.INT, {"date": "year"}, dates.check_date(value), fallback=zero_dates.FIELDS["year"])
+            value = call(types.INT, opcodes.Date.YEAR, dates.check_date(value), fallback=zero_dates.FIELDS["year"])
         return call_udf(t, "my_year", to_int(value), warns=True)
     if is_text:  # CAST warns about a TEXT value too
-        return cast(
-            t, to_text(value), "int" if t.kind == "int" else "unsigned", fallback=udf(f"my_{t.kind}", warns=True)
-        )
+        opcode = opcodes.Convert.INT if t.kind == "int" else opcodes.Convert.UNSIGNED
+        return cast(t, to_text(value), opcode, fallback=udf(f"my_{t.kind}", warns=True))
     if t.kind == "uint":
-        return cast(t, value, "unsigned") if value.type.integral else to_bits(value)
+        return cast(t, value, opcodes.Convert.UNSIGNED) if value.type.integral else to_bits(value)
     number = to_any_number(value)
-    return cast(t, number if number.type.integral else to_int(number), "signed")
+    return cast(t, number if number.type.integral else to_int(number), opcodes.Convert.SIGNED)
 
 
 def cast_to_decimal(t: SqlType, value: Expr, *, warns: bool) -> Expr:
@@ -102,7 +105,7 @@ def cast_to_decimal(t: SqlType, value: Expr, *, warns: bool) -> Expr:
 
     is_text = (is_numeric_text(value) and not isinstance(value, tree.DateString)) or value.type.kind == "wide"
     operand = to_text(value) if is_text else to_number(value)
-    return cast(t, operand, "decimal", t.precision, t.scale, fallback=PythonFunction(convert))
+    return cast(t, operand, opcodes.Convert.decimal(t.precision, t.scale), fallback=PythonFunction(convert))
 
 
 def convert_charset(context: BindContext, value: Expr, name: str | None) -> Expr:

@@ -12,6 +12,8 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.values.wide_decimal import from_bignum
 from aurora_mysql.catalog.values.zero_date import ZERO_DATETIME
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.operands import ComparisonOperator
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms.conversions import (
     cast,
@@ -27,7 +29,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_unrounded,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, make_opcode, python, share
+from aurora_mysql.sql.bind.row_forms.nodes import call, constant, is_null, python, share
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr, get_row_form
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -56,7 +58,7 @@ from aurora_mysql.sql.udf.numeric import leading_number_text
 from aurora_mysql.sql.udf.temporal_numbers import number_to_datetime
 from aurora_mysql.sql.udf.wide_decimals import wide
 
-COMPARISONS: dict[type, str] = {
+COMPARISONS: dict[type, ComparisonOperator] = {
     exp.EQ: "=",
     exp.NEQ: "<>",
     exp.LT: "<",
@@ -67,7 +69,9 @@ COMPARISONS: dict[type, str] = {
 }
 
 
-def check_comparison(context: BindContext, operator: str, a: Typed, c: Typed, *, is_listed: bool = False) -> None:
+def check_comparison(
+    context: BindContext, operator: ComparisonOperator, a: Typed, c: Typed, *, is_listed: bool = False
+) -> None:
     """Pin the literals whose values decide how two operands are compared. Raises 1267 and 1525."""
     if a.type.numeric and c.type.numeric:
         return
@@ -88,7 +92,9 @@ def _make_temporal_rules(context: BindContext, e: Typed, other: SqlType, is_list
     )
 
 
-def compare(context: BindContext, operator: str, a: BoundExpr, c: BoundExpr, *, is_listed: bool = False) -> Expr:
+def compare(
+    context: BindContext, operator: ComparisonOperator, a: BoundExpr, c: BoundExpr, *, is_listed: bool = False
+) -> Expr:
     """Return the row form of ``a operator c``. `is_listed` within IN, BETWEEN and CASE."""
     a, c = adopt_character_set(a, c)
     operands, kinds, collation = (get_row_form(a), get_row_form(c)), {a.type.kind, c.type.kind}, None
@@ -124,19 +130,21 @@ def to_compared_text(e: BoundExpr) -> BoundExpr:
     return BoundExpr("text", types.STRING, (e,), row_form=to_text(get_row_form(e)))
 
 
-def _compare_json(operator: str, *operands: Expr) -> Expr:
+def _compare_json(operator: ComparisonOperator, *operands: Expr) -> Expr:
     if operator == "=" and any(
         isinstance(one, tree.ColumnRef) and one.type.kind in ("int", "uint") for one in operands
     ):
         # In this form, an index of the column can be searched.
         t, fallback = types.decimal(21, 1), python(find_equal_integer)
-        sides = (one if one.type.integral else call(t, {"json": "integer"}, one, fallback=fallback) for one in operands)
+        sides = (
+            one if one.type.integral else call(t, opcodes.Json.INTEGER, one, fallback=fallback) for one in operands
+        )
         return tree.Comparison(types.BOOL, tuple(sides), operator="=")
-    order = call(types.INT, {"json": "compare"}, *map(to_json, operands), fallback=udf("my_json_compare"))
+    order = call(types.INT, opcodes.Json.COMPARE, *map(to_json, operands), fallback=udf("my_json_compare"))
     return _compare_with_zero(operator, order, operands)
 
 
-def _compare_with_zero(operator: str, order: Expr, operands: Sequence[Expr]) -> Expr:
+def _compare_with_zero(operator: ComparisonOperator, order: Expr, operands: Sequence[Expr]) -> Expr:
     """Compare two operands by `order`, which has the sign of their difference."""
     test = tree.Comparison(types.BOOL, (order, constant(0)), operator=operator)
     if operator != "<=>":
@@ -174,15 +182,15 @@ def _to_temporal(context: BindContext, e: BoundExpr, other: BoundExpr, is_listed
         return replace(parsed, fallback=PythonFunction(lambda run, text: parse.call(run, text) or zero))
     rules = _make_temporal_rules(context, e, other.type, is_listed)
     fallback = _convert_literal(rules.convert, rules.warning_for)
-    return cast(
-        types.time(6) if is_time else types.datetime(6), value, "time" if is_time else "datetime", fallback=fallback
-    )
+    if is_time:
+        return cast(types.time(6), value, opcodes.Convert.TIME, fallback=fallback)
+    return cast(types.datetime(6), value, opcodes.Convert.DATETIME, fallback=fallback)
 
 
 def _subtract_within(a: Expr, c: Expr, tolerance: float) -> Expr:
     """Return a difference, or 0 if it is below `tolerance`."""
-    difference = call(types.DOUBLE, make_opcode("arithmetic", "subtract", "signed"), to_double(a), to_double(c))
-    distance = call(types.DOUBLE, make_opcode("arithmetic", "abs", "signed"), difference)
+    difference = call(types.DOUBLE, opcodes.Arithmetic.subtract("signed"), to_double(a), to_double(c))
+    distance = call(types.DOUBLE, opcodes.Arithmetic.abs("signed"), difference)
     is_near = tree.Comparison(types.BOOL, (distance, tree.Constant(types.DOUBLE, value=tolerance)), operator="<")
     return share([difference], tree.Case(types.DOUBLE, (is_near, constant(0), difference)))
 
@@ -190,12 +198,12 @@ def _subtract_within(a: Expr, c: Expr, tolerance: float) -> Expr:
 def _round_to_float(value: Expr, scale: int) -> Expr:
     """Convert a number to a FLOAT, unless it has more than `scale` decimals."""
     number = to_double(value)
-    rounded = call(types.DOUBLE, make_opcode("arithmetic", "round", "nearest", "signed"), number, constant(scale))
+    rounded = call(types.DOUBLE, opcodes.Arithmetic.round("nearest", "signed"), number, constant(scale))
     fits = tree.Comparison(types.BOOL, (rounded, number), operator="=")
-    return share([number], tree.Case(types.DOUBLE, (fits, call(types.DOUBLE, {"convert": "float"}, number), number)))
+    return share([number], tree.Case(types.DOUBLE, (fits, call(types.DOUBLE, opcodes.Convert.FLOAT, number), number)))
 
 
-def _to_numeric(context: BindContext, operator: str, e: BoundExpr, other: BoundExpr) -> Expr:
+def _to_numeric(context: BindContext, operator: ComparisonOperator, e: BoundExpr, other: BoundExpr) -> Expr:
     value, t = get_row_form(e), other.type
     if context.is_in_condition and (scale := find_rounded_scale(other, e)) is not None:
         return _round_to_float(value, scale)
@@ -207,10 +215,12 @@ def _to_numeric(context: BindContext, operator: str, e: BoundExpr, other: BoundE
         convert: Callable[[Any], Any] = literal_number
         if t.kind == "decimal":
             convert = partial(literal_decimal, whole_digits=t.precision - t.scale, scale=t.scale)
-        return cast(types.decimal(38, 0), value, "number", fallback=_convert_literal(convert, number_warning))
+        return cast(
+            types.decimal(38, 0), value, opcodes.Convert.NUMBER, fallback=_convert_literal(convert, number_warning)
+        )
     if is_exact_key_search(operator, e, other):
         fallback = _convert_literal(literal_number, number_warning)
-        return cast(types.decimal(38, 0), value, "number", fallback=fallback)
+        return cast(types.decimal(38, 0), value, opcodes.Convert.NUMBER, fallback=fallback)
     if t.kind == "wide" and e.type.kind == "string" and e.is_literal:
         return compute(t, lambda text: from_bignum(wide(leading_number_text(text))), value)
     if e.type.kind == "wide" and t.textual and not other.is_literal:
@@ -218,14 +228,16 @@ def _to_numeric(context: BindContext, operator: str, e: BoundExpr, other: BoundE
     return to_number(value) if not e.type.numeric else value if t.integral else to_unrounded(value)
 
 
-def compare_rows(context: BindContext, operator: str, pairs: Sequence[tuple[BoundExpr, BoundExpr]]) -> Expr:
+def compare_rows(
+    context: BindContext, operator: ComparisonOperator, pairs: Sequence[tuple[BoundExpr, BoundExpr]]
+) -> Expr:
     if operator not in ORDERED:
         parts = tuple(compare(context, operator, *pair) for pair in pairs)
         return parts[0] if len(parts) == 1 else (tree.Or if operator == "<>" else tree.And)(types.BOOL, parts)
     result = compare(context, operator, *pairs[-1])
     for pair in reversed(pairs[:-1]):
         is_tied = tree.And(types.BOOL, (compare(context, "=", *pair), result))
-        result = tree.Or(types.BOOL, (compare(context, operator[0], *pair), is_tied))
+        result = tree.Or(types.BOOL, (compare(context, "<" if "<" in operator else ">", *pair), is_tied))
     return share([get_row_form(side) for pair in pairs[:-1] for side in pair], result)
 
 

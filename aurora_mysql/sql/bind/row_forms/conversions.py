@@ -14,8 +14,10 @@ from aurora_mysql.catalog.values.json_format import json_number_text
 from aurora_mysql.catalog.values.json_tags import JsonTag, strip_tags
 from aurora_mysql.catalog.values.text_format import format_fixed
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode, Rounding
 from aurora_mysql.sql.bind.row_forms import wide_decimals, zero_dates
-from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, make_opcode, python, require
+from aurora_mysql.sql.bind.row_forms.nodes import NoRowFormError, call, constant, python, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.expressions import drop_branch_text, relabel
 from aurora_mysql.sql.bound_tree.tree import Expr, OrderTerm, PythonFunction
@@ -33,8 +35,8 @@ ANY_PRECISION = 99
 _JSON_ZERO = re.compile(r"\s*-?0(\.0+)?")
 
 
-def cast(t: SqlType, value: Expr, name: str, *options: Any, fallback: PythonFunction | None = None) -> Expr:
-    return tree.Cast(t, (value,), opcode=make_opcode("convert", name, *options), fallback=fallback)
+def cast(t: SqlType, value: Expr, opcode: Opcode, *, fallback: PythonFunction | None = None) -> Expr:
+    return tree.Cast(t, (value,), opcode=opcode, fallback=fallback)
 
 
 def udf(name: str, *more: Any, warns: bool = False) -> PythonFunction:
@@ -58,7 +60,7 @@ def unwrap_json(value: Expr, *, is_whole: bool = False) -> Expr:
     if value.type.kind != "json":
         return value
     fallback = python(round_json_number if is_whole else json_number_text)
-    return call(types.STRING, make_opcode("json", "scalar", is_whole), value, fallback=fallback)
+    return call(types.STRING, opcodes.Json.scalar(is_whole), value, fallback=fallback)
 
 
 def get_members(t: SqlType) -> tuple[str, ...]:
@@ -66,7 +68,7 @@ def get_members(t: SqlType) -> tuple[str, ...]:
 
 
 def round_to_scale(value: Expr, t: SqlType) -> Expr:
-    return cast(t, value, "decimal", ANY_PRECISION, t.scale)
+    return cast(t, value, opcodes.Convert.decimal(ANY_PRECISION, t.scale))
 
 
 def to_displayed(value: Expr) -> Expr:
@@ -88,8 +90,7 @@ def to_number(value: Expr) -> Expr:
         return cast(
             types.decimal(20, t.scale) if t.scale else types.INT,
             value,
-            "digits",
-            t.scale,
+            opcodes.Convert.digits(t.scale),
             fallback=zero_dates.make_number_fallback(t.scale),
         )
     if isinstance(value, tree.Constant) and isinstance(value.value, bytes) and len(value.value) <= 8:
@@ -97,11 +98,11 @@ def to_number(value: Expr) -> Expr:
     if members := get_members(t):
         if t.declared is not None and t.declared.name == "set":
             return tree.PythonCall(types.UINT, (value,), function=udf("my_set_number", ",".join(members)))
-        return call(types.INT, {"convert": "member_number"}, value, *map(constant, members))
+        return call(types.INT, opcodes.Convert.MEMBER_NUMBER, value, *map(constant, members))
     if isinstance(value, tree.DateString):
         return call_udf(types.DOUBLE, "my_date_digits", value, warns=True)
     require(t.kind in ("string", "binary"))
-    return cast(types.DOUBLE, to_text(value), "double", fallback=_parse_number("my_num", t))
+    return cast(types.DOUBLE, to_text(value), opcodes.Convert.DOUBLE, fallback=_parse_number("my_num", t))
 
 
 def to_any_number(value: Expr) -> Expr:
@@ -115,7 +116,7 @@ def _parse_number(name: str, t: SqlType) -> PythonFunction:
 
 def to_double(value: Expr) -> Expr:
     number = value if value.type.kind == "wide" else to_number(to_unrounded(value))
-    return number if number.type.kind == "double" else cast(types.DOUBLE, number, "double")
+    return number if number.type.kind == "double" else cast(types.DOUBLE, number, opcodes.Convert.DOUBLE)
 
 
 def to_digits(value: Expr) -> Expr:
@@ -123,11 +124,11 @@ def to_digits(value: Expr) -> Expr:
     return to_number(value) if value.type.kind == "decimal" else to_double(value)
 
 
-def round_seconds(t: SqlType, value: Expr, rounding: str) -> Expr:
+def round_seconds(t: SqlType, value: Expr, rounding: Rounding) -> Expr:
     """Give a time or a datetime the fractional digits of `t`. `rounding` is "nearest" or "truncate"."""
     body = udf(f"my_{'round' if rounding == 'nearest' else 'truncate'}_{t.kind}", t.scale)
     fallback = zero_dates.decode_result(zero_dates.encode_argument(body))
-    return cast(t, value, "fraction", t.scale, rounding, fallback=fallback)
+    return cast(t, value, opcodes.Convert.fraction(t.scale, rounding), fallback=fallback)
 
 
 def prepare_integer(value: Expr) -> Expr:
@@ -147,19 +148,23 @@ def is_numeric_text(value: Expr) -> bool:
 def to_int(value: Expr) -> Expr:
     """Convert to the nearest BIGINT, or a string to its leading integer."""
     if is_numeric_text(value := prepare_integer(value)):
-        return cast(types.INT, to_text(value), "int", fallback=_parse_number("my_int", value.type))
+        return cast(types.INT, to_text(value), opcodes.Convert.INT, fallback=_parse_number("my_int", value.type))
     number = to_any_number(value)
-    return number if number.type.kind == "int" else cast(types.INT, number, "int", fallback=wide_decimals.TO_INT)
+    return (
+        number
+        if number.type.kind == "int"
+        else cast(types.INT, number, opcodes.Convert.INT, fallback=wide_decimals.TO_INT)
+    )
 
 
 def to_bits(value: Expr) -> Expr:
     """Convert to the 64 bits of the nearest integer, or of a string's leading integer."""
     if is_numeric_text(value := prepare_integer(value)) and value.type.kind == "string":
-        return cast(types.UINT, value, "unsigned", fallback=udf("my_bits", warns=True))
+        return cast(types.UINT, value, opcodes.Convert.UNSIGNED, fallback=udf("my_bits", warns=True))
     number = value if value.type.integral else to_any_number(value)
     if number.type.kind in ("uint", "bit"):
         return number
-    return cast(types.UINT, number, "unsigned", fallback=wide_decimals.TO_BITS)
+    return cast(types.UINT, number, opcodes.Convert.UNSIGNED, fallback=wide_decimals.TO_BITS)
 
 
 def to_condition(value: Expr) -> Expr:
@@ -169,8 +174,8 @@ def to_condition(value: Expr) -> Expr:
     if t.kind == "json":
         return compute(types.BOOL, lambda document: int(not _JSON_ZERO.fullmatch(document)), value)
     if t.temporal:
-        return cast(types.BOOL, value, "bool", fallback=zero_dates.TO_BOOL)
-    return cast(types.BOOL, value if t.kind == "wide" else to_number(value), "bool")
+        return cast(types.BOOL, value, opcodes.Convert.BOOL, fallback=zero_dates.TO_BOOL)
+    return cast(types.BOOL, value if t.kind == "wide" else to_number(value), opcodes.Convert.BOOL)
 
 
 def to_text(value: Expr) -> Expr:
@@ -180,9 +185,9 @@ def to_text(value: Expr) -> Expr:
     if t.kind in ("string", "null"):
         return value
     if t.kind == "json":
-        return call(types.JSON_TEXT, {"json": "text"}, value, fallback=python(strip_tags))
+        return call(types.JSON_TEXT, opcodes.Json.TEXT, value, fallback=python(strip_tags))
     if t.kind == "binary":
-        return cast(types.STRING, value, "text", 0, fallback=udf("my_btext"))
+        return cast(types.STRING, value, opcodes.Convert.text(0), fallback=udf("my_btext"))
     if t.kind == "bit":
         return to_text(to_bytes(value) if t.has_bytes else to_number(value))
     if t.declared is not None and t.declared.zerofill:
@@ -193,10 +198,10 @@ def to_text(value: Expr) -> Expr:
     if t.kind in ("float", "double") and (scale := t.scale if t.declared is None else t.declared.scale):
         return compute(types.STRING, partial(format_fixed, decimals=scale), value)
     if t.kind == "float":
-        return cast(types.STRING, value, "float_text")
+        return cast(types.STRING, value, opcodes.Convert.FLOAT_TEXT)
     if t.temporal:
-        return cast(types.STRING, value, "text", t.scale, fallback=zero_dates.make_text_fallback(t.scale))
-    return cast(types.STRING, to_displayed(value), "text", 0)
+        return cast(types.STRING, value, opcodes.Convert.text(t.scale), fallback=zero_dates.make_text_fallback(t.scale))
+    return cast(types.STRING, to_displayed(value), opcodes.Convert.text(0))
 
 
 def to_stored_text(value: Expr) -> Expr:
@@ -209,10 +214,10 @@ def to_stored_text(value: Expr) -> Expr:
 def to_bytes(value: Expr) -> Expr:
     t = value.type
     if t.kind == "bit" and t.declared is not None:
-        return cast(types.BINARY, value, "bit_bytes", ((t.declared.length or 1) + 7) // 8)
+        return cast(types.BINARY, value, opcodes.Convert.bit_bytes(((t.declared.length or 1) + 7) // 8))
     if (codec := t.byte_codec) is not None:
         return tree.PythonCall(types.BINARY, (value,), function=python(str.encode, codec, "replace"))
-    return value if t.kind == "binary" else cast(types.BINARY, to_text(value), "bytes")
+    return value if t.kind == "binary" else cast(types.BINARY, to_text(value), opcodes.Convert.BYTES)
 
 
 def _add_to_today(run: tree.Run, now: dt.datetime, time: dt.timedelta | None) -> dt.datetime | None:
@@ -231,31 +236,31 @@ def to_datetime(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
     if value.type.kind == "time":
         return tree.PythonCall(t, (tree.CurrentTime(types.datetime()), value), function=PythonFunction(_add_to_today))
     if value.type.temporal:
-        return cast(t, value, "datetime", fallback=zero_dates.TO_DATETIME)
+        return cast(t, value, opcodes.Convert.DATETIME, fallback=zero_dates.TO_DATETIME)
     if isinstance(value, tree.DateString):
         return call(
             t,
-            {"convert": "datetime"},
+            opcodes.Convert.DATETIME,
             value,
             fallback=zero_dates.decode_result(PythonFunction(partial(_read_date_string, rules))),
         )
     parse = udf("my_number_moment" if value.type.numeric else "my_moment", rules.bits, warns=True)
     if value.type.numeric:
         return tree.PythonCall(t, (to_digits(value),), function=zero_dates.decode_result(parse))
-    return call(t, {"convert": "datetime"}, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
+    return call(t, opcodes.Convert.DATETIME, to_text(unwrap_json(value)), fallback=zero_dates.decode_result(parse))
 
 
 def to_calendar_datetime(value: Expr, *, warns: bool = False) -> Expr:
     """Convert to a datetime of the calendar, or else to NULL. A stored zero date gives a warning only if `warns`."""
     if value.type.kind in ("date", "datetime"):
         fallback = zero_dates.TO_NULL_WITH_WARNING if warns else zero_dates.TO_NULL
-        return cast(types.datetime(value.type.scale), value, "datetime", fallback=fallback)
+        return cast(types.datetime(value.type.scale), value, opcodes.Convert.DATETIME, fallback=fallback)
     if value.type.kind == "time" or isinstance(value, tree.DateString):
         return to_calendar_datetime(to_datetime(value))
     if value.type.numeric:
         return call_udf(types.datetime(6), "my_int_datetime", to_digits(value), warns=True)
     text = to_text(unwrap_json(value))
-    return call(types.datetime(6), {"convert": "datetime"}, text, fallback=udf("my_datetime", warns=True))
+    return call(types.datetime(6), opcodes.Convert.DATETIME, text, fallback=udf("my_datetime", warns=True))
 
 
 def to_time(value: Expr) -> Expr:
@@ -263,14 +268,14 @@ def to_time(value: Expr) -> Expr:
     if value.type.numeric:
         return call_udf(t, "my_int_time", to_digits(value), warns=True)
     if value.type.temporal:
-        return value if value.type.kind == "time" else cast(t, value, "time", fallback=zero_dates.TO_TIME)
+        return value if value.type.kind == "time" else cast(t, value, opcodes.Convert.TIME, fallback=zero_dates.TO_TIME)
     parse = udf("my_made_time" if isinstance(value, tree.DateString) else "my_time", warns=True)
-    return call(t, {"convert": "time"}, to_text(unwrap_json(value)), fallback=parse)
+    return call(t, opcodes.Convert.TIME, to_text(unwrap_json(value)), fallback=parse)
 
 
 def _add_tag(tag: JsonTag, text: Expr) -> Expr:
     quote = "" if tag is JsonTag.DECIMAL else '"'
-    return call(types.JSON, {"string": "concat"}, constant(tag.text + quote), text, constant(quote))
+    return call(types.JSON, opcodes.String.CONCAT, constant(tag.text + quote), text, constant(quote))
 
 
 def to_json(value: Expr) -> Expr:
@@ -288,16 +293,17 @@ def to_json(value: Expr) -> Expr:
     if t.has_bytes:
         return compute(types.JSON, partial(dump_bytes, "" if t.declared is None else t.declared.name), to_bytes(value))
     if t.integral:
-        return cast(types.JSON, value, "text", 0)
+        return cast(types.JSON, value, opcodes.Convert.text(0))
     if t.kind in ("decimal", "wide"):
         return _add_tag(JsonTag.DECIMAL, to_stored_text(relabel(value, t.without_declaration())))
     if t.temporal:
         return _add_tag(
-            JsonTag[t.kind.upper()], cast(types.STRING, value, "text", 6, fallback=zero_dates.make_text_fallback(6))
+            JsonTag[t.kind.upper()],
+            cast(types.STRING, value, opcodes.Convert.text(6), fallback=zero_dates.make_text_fallback(6)),
         )
     if t.numeric:
-        return call(types.JSON, {"json": "normalize"}, to_double(value))
-    return tree.Cast(types.JSON, (value,), opcode={"json": "quote"}, fallback=udf("my_json_quote"))
+        return call(types.JSON, opcodes.Json.NORMALIZE, to_double(value))
+    return tree.Cast(types.JSON, (value,), opcode=opcodes.Json.QUOTE, fallback=udf("my_json_quote"))
 
 
 def to_document(value: Expr) -> Expr:
@@ -319,7 +325,7 @@ def convert(value: Expr, t: SqlType) -> Expr:
         case "double":
             return to_double(value)
         case "float":
-            return cast(t, to_number(value), "float")
+            return cast(t, to_number(value), opcodes.Convert.FLOAT)
         case "string":
             return to_text(to_number(value) if kind == "bit" else value)
         case "binary":
@@ -344,7 +350,7 @@ def conform(value: Expr, t: SqlType) -> Expr:
     """Give the result of an operation on exact numbers the representation of its type `t`."""
     if t.kind == "decimal":
         return round_to_scale(value, t)
-    return cast(t, value, "int") if t.kind == "int" and not value.type.integral else relabel(value, t)
+    return cast(t, value, opcodes.Convert.INT) if t.kind == "int" and not value.type.integral else relabel(value, t)
 
 
 def make_equality_key(value: Expr) -> Expr:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from aurora_mysql.catalog.values.zero_date import LOOSE_DATE, DateRules
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode, Rounding
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.row_forms import zero_dates
 from aurora_mysql.sql.bind.row_forms.conversions import (
@@ -13,7 +15,7 @@ from aurora_mysql.sql.bind.row_forms.conversions import (
     to_time,
     udf,
 )
-from aurora_mysql.sql.bind.row_forms.nodes import call, make_opcode, require
+from aurora_mysql.sql.bind.row_forms.nodes import call, require
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -32,7 +34,7 @@ def to_local(value: Expr, settings: SessionSettings) -> Expr:
     if settings.zone_name == "UTC":
         return value
     fallback = udf("my_convert_tz", "UTC", settings.zone_name)
-    return tree.LocalTime(value.type, (value,), opcode={"date": "from_utc"}, fallback=fallback)
+    return tree.LocalTime(value.type, (value,), opcode=opcodes.Date.FROM_UTC, fallback=fallback)
 
 
 def find_stored_instant(value: Expr) -> Expr | None:
@@ -45,7 +47,7 @@ def find_stored_instant(value: Expr) -> Expr | None:
 def to_utc(value: Expr, settings: SessionSettings) -> Expr:
     if settings.zone_name == "UTC":
         return value
-    return call(value.type, {"date": "to_utc"}, value)
+    return call(value.type, opcodes.Date.TO_UTC, value)
 
 
 def check_date(value: Expr, rules: DateRules = LOOSE_DATE) -> Expr:
@@ -62,17 +64,23 @@ def convert(context: BindContext, t: SqlType, value: Expr) -> Expr:
     """Bind CAST to a date or a time, or a function that does the same."""
     rules = context.settings.date_rules
     if t.kind == "date":
-        return cast(t, check_date(value, rules), "date", fallback=zero_dates.TO_DATE)
-    rounding = "truncate" if rules.truncates_fractions else "nearest"
+        return cast(t, check_date(value, rules), opcodes.Convert.DATE, fallback=zero_dates.TO_DATE)
+    rounding: Rounding = "truncate" if rules.truncates_fractions else "nearest"
     return round_seconds(t, to_datetime(value, rules) if t.kind == "datetime" else to_time(value), rounding)
 
 
-def make_shift_opcode(unit: str, sign: int) -> tree.Opcode:
-    return make_unit_opcode("add", unit.upper().removeprefix("SQL_TSI_"), sign)
+def make_shift_opcode(unit: str, sign: int) -> Opcode:
+    """Return the opcode that adds intervals of a simple unit, or with a negative `sign` subtracts them."""
+    unit = unit.upper().removeprefix("SQL_TSI_")
+    if unit in _MONTHS:
+        return opcodes.Date.add_months(sign * _MONTHS[unit])
+    require(unit in _MICROSECONDS)
+    return opcodes.Date.add_microseconds(sign * _MICROSECONDS[unit])
 
 
-def make_unit_opcode(verb: str, unit: str, sign: int = 1) -> tree.Opcode:
-    """Return the opcode that adds or counts intervals of a simple unit. `verb` is "add" or "count"."""
-    require(unit in _MONTHS or unit in _MICROSECONDS)
-    name, size = ("months", _MONTHS[unit]) if unit in _MONTHS else ("microseconds", _MICROSECONDS[unit])
-    return make_opcode("date", f"{verb}_{name}", sign * size)
+def make_count_opcode(unit: str) -> Opcode:
+    """Return the opcode that counts the intervals of a simple unit between two times."""
+    if unit in _MONTHS:
+        return opcodes.Date.count_months(_MONTHS[unit])
+    require(unit in _MICROSECONDS)
+    return opcodes.Date.count_microseconds(_MICROSECONDS[unit])

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Run
@@ -22,11 +24,7 @@ def require(condition: object) -> None:
         raise NoRowFormError
 
 
-def make_opcode(family: str, name: str, *options: Any) -> tree.Opcode:
-    return {family: {name: options if len(options) > 1 else options[0]} if options else name}
-
-
-def call(t: SqlType, opcode: tree.Opcode, *operands: Expr, fallback: PythonFunction | None = None) -> Expr:
+def call(t: SqlType, opcode: Opcode, *operands: Expr, fallback: PythonFunction | None = None) -> Expr:
     return tree.Call(t, operands, opcode=opcode, fallback=fallback)
 
 
@@ -36,8 +34,8 @@ def constant(value: int | str | None) -> Expr:
     )
 
 
-def logic(name: str, *conditions: Expr) -> Expr:
-    return call(types.BOOL, {"logic": name}, *conditions)
+def negate(condition: Expr) -> Expr:
+    return call(types.BOOL, opcodes.Logic.NOT, condition)
 
 
 def is_null(value: Expr) -> Expr:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs.routines import Variable
 from aurora_mysql.core.types import ProgramOptions
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
@@ -138,7 +139,9 @@ def _list_charsets(ctx: SessionContext) -> Hashable:
 
 def _build_routine(ctx: SessionContext, program: Program, rows: TriggerRows | None) -> _native.Routine:
     flow, settings = program.flow, ctx.settings
-    variables = [{"name": one.name or None, "storage": describe_storage(one.type, settings)} for one in flow.variables]
+    variables: list[Variable] = [
+        {"name": one.name or None, "storage": describe_storage(one.type, settings)} for one in flow.variables
+    ]
     for name in flow.columns:
         assert rows is not None
         if (position := rows.find_position(name)) is None:

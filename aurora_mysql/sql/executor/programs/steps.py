@@ -9,6 +9,7 @@ from typing import NamedTuple
 from mysql_mimic.types import ColumnType as WireType
 
 from aurora_mysql.catalog.model import Column, ColumnType
+from aurora_mysql.core.programs import routines as native
 from aurora_mysql.core.types import ProgramStep, StepPart
 from aurora_mysql.sql.context.fallback_reasons import NotNativeError, PythonReason, require
 from aurora_mysql.sql.context.plan import Plan, make_runtime_context
@@ -34,7 +35,7 @@ from aurora_mysql.sql.statements.row_expressions.compiled_expression import try_
 from aurora_mysql.sql.statements.transactions.statements import classify_native
 from aurora_mysql.sql.type_rules.result_coercion import find_converters
 
-_CONTROLS = {"BEGIN": "Begin", "COMMIT": "Commit"}
+_CONTROLS: dict[str, native.Action] = {"BEGIN": "Begin", "COMMIT": "Commit"}
 _BYTES_PER_TOKEN = 200
 
 
@@ -119,7 +120,7 @@ class StepCompiler:
             self._describe_into(use.step.into, self._variables.frame.get_cursor_columns(use.number) or ())
         )
 
-    def _describe_into(self, names: Sequence[str], columns: Sequence[ResultColumn]) -> object:
+    def _describe_into(self, names: Sequence[str], columns: Sequence[ResultColumn]) -> native.Action:
         targets = [self._resolve_target(("", name)) for name in names]
         documents = _list_documents(columns, [kind for _, kind in targets])
         return {"Into": [(number, is_json) for (number, _), is_json in zip(targets, documents, strict=True)]}
@@ -129,7 +130,8 @@ class StepCompiler:
         if is_stored_call(statement, self._ctx.database):
             return await self._compile_call(statement)
         if statement.type not in PARAMETERIZED_STATEMENTS:
-            require(control := _CONTROLS.get(str(classify_native(statement))), PythonReason.STATEMENT_TYPE)
+            if (control := _CONTROLS.get(str(classify_native(statement)))) is None:
+                raise NotNativeError(PythonReason.STATEMENT_TYPE)
             return _make_step(control)
         require(not any(name.startswith("@") for name in task.into), PythonReason.SESSION_STATE)
         part, columns, program = await self._plan(inline_in_write(statement, self._account))
@@ -138,10 +140,8 @@ class StepCompiler:
         self.kind = "result"
         if self._results is None or program is None:
             raise NotNativeError(PythonReason.SESSION_STATE)
-        encoding = {
-            "outputs": [
-                describe_output(columns, program.text_results, is_binary=one)["Select"] for one in (False, True)
-            ],
+        encoding: native.ResultFormat = {
+            "outputs": [describe_output(columns, program.text_results, is_binary=one) for one in (False, True)],
             "header": list(self._results.encode_header(columns)[0]),
             "max_byte": find_max_byte(self._ctx, self._results.charset),
         }
@@ -166,7 +166,7 @@ class StepCompiler:
             callee = get_runner(self._services).programs.find(ctx, program)
         self._compiled.callees.append(callee)
         self.kind = "other"  # Each statement of the procedure needs its own transaction.
-        return _make_step({"Call": (inputs, outputs)}, *parts)._replace(callee=callee.native)
+        return _make_step({"Call": native.Arguments(inputs, outputs)}, *parts)._replace(callee=callee.native)
 
     def _mark(self, name: Name) -> tuple[int, ColumnType, Value] | None:
         if (found := self._variables.resolve(name)) is None:
@@ -207,7 +207,7 @@ class StepCompiler:
         return _Planned(StepPart(command.native, numbers, constants, limits), columns, _get_program(plan))
 
 
-def _make_step(action: object, *parts: StepPart) -> ProgramStep:
+def _make_step(action: native.Action, *parts: StepPart) -> ProgramStep:
     return ProgramStep(json.dumps(action), parts)
 
 

@@ -13,6 +13,7 @@ from typing import Any
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.padding import PKCS7
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS, Implicit
 from aurora_mysql.sql.functions.registry import (
@@ -73,7 +74,7 @@ def _hex_of_double(value: float) -> str:
     return f"{int(value + (0.5 if value > 0 else -0.5)) % 2**64:X}"
 
 
-@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length, opcode={"string": "unhex"})
+@builtin("unhex", args=(STRING,), returns=types.BINARY, max_length=first_length, opcode=opcodes.String.UNHEX)
 def unhex(digits: str) -> bytes | None:
     try:
         return binascii.unhexlify("0" * (len(digits) % 2) + digits)

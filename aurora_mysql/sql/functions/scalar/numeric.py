@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from decimal import ROUND_DOWN, ROUND_HALF_EVEN, ROUND_HALF_UP, Decimal, localcontext
 from functools import partial
 
+from aurora_mysql.core.programs import opcodes
+from aurora_mysql.core.programs.opcodes import Opcode
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.context.settings import SessionSettings
@@ -23,11 +25,12 @@ from aurora_mysql.sql.udf.registry import udf
 _BIGINT_DIGITS = 18
 
 
-def _math_function(name: str, compute: Callable[[float], float], domain: str = "") -> None:
+def _math_function(opcode: Opcode, compute: Callable[[float], float], domain: str = "") -> None:
     """Register a function of a DOUBLE that DuckDB has under the same name. It is NULL outside the SQL `domain`."""
+    name = opcode.name
     sql = f"CASE WHEN {{0}} {domain} THEN {name}({{0}}) END" if domain else f"{name}({{0}})"
 
-    @builtin(name, args=(DOUBLE,), returns=types.DOUBLE, sql=sql, opcode={"math": name})
+    @builtin(name, args=(DOUBLE,), returns=types.DOUBLE, sql=sql, opcode=opcode)
     def evaluate(x: float) -> float | None:
         try:
             return compute(x)
@@ -35,23 +38,23 @@ def _math_function(name: str, compute: Callable[[float], float], domain: str = "
             return None
 
 
-_math_function("sqrt", math.sqrt, ">= 0")
-_math_function("sin", math.sin)
-_math_function("cos", math.cos)
-_math_function("tan", math.tan)
-_math_function("asin", math.asin, "BETWEEN -1 AND 1")
-_math_function("acos", math.acos, "BETWEEN -1 AND 1")
-_math_function("radians", math.radians)
+_math_function(opcodes.Math.SQRT, math.sqrt, ">= 0")
+_math_function(opcodes.Math.SIN, math.sin)
+_math_function(opcodes.Math.COS, math.cos)
+_math_function(opcodes.Math.TAN, math.tan)
+_math_function(opcodes.Math.ASIN, math.asin, "BETWEEN -1 AND 1")
+_math_function(opcodes.Math.ACOS, math.acos, "BETWEEN -1 AND 1")
+_math_function(opcodes.Math.RADIANS, math.radians)
 
 
-@builtin("degrees", args=(DOUBLE,), returns=types.DOUBLE, opcode={"math": "degrees"})
+@builtin("degrees", args=(DOUBLE,), returns=types.DOUBLE, opcode=opcodes.Math.DEGREES)
 def degrees(x: float) -> float:
     if math.isinf(result := math.degrees(x)):
         raise mysql_error(1690, "DOUBLE", f"degrees({x})")
     return result
 
 
-@builtin("exp", args=(DOUBLE,), returns=types.DOUBLE, opcode={"math": "exp"})
+@builtin("exp", args=(DOUBLE,), returns=types.DOUBLE, opcode=opcodes.Math.EXP)
 def exp_(x: float) -> float:
     try:
         return math.exp(x)
@@ -71,7 +74,7 @@ def pi() -> float:
     return math.pi
 
 
-@builtin("pow", "power", args=(DOUBLE, DOUBLE), returns=types.DOUBLE, opcode={"math": "pow"})
+@builtin("pow", "power", args=(DOUBLE, DOUBLE), returns=types.DOUBLE, opcode=opcodes.Math.POW)
 def pow_(base: float, exponent: float) -> float:
     try:
         return math.pow(base, exponent)
@@ -85,10 +88,11 @@ def sign(x: float) -> int:
 
 
 _declare_math = partial(declare, args=(DOUBLE,), returns=types.DOUBLE)
-for _name in ("ln", "log2", "log10"):
-    _declare_math(_name, opcode={"math": _name})
+_declare_math("ln", opcode=opcodes.Math.LN)
+_declare_math("log2", opcode=opcodes.Math.LOG2)
+_declare_math("log10", opcode=opcodes.Math.LOG10)
 _declare_math("log", arity=(1, 2))
-_declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode={"math": "atan"})
+_declare_math("atan", "atan2", arity=(1, 2), args=(DOUBLE, DOUBLE), opcode=opcodes.Math.ATAN)
 
 
 def _derive_abs_type(args: Sequence[Typed]) -> SqlType:

@@ -7,6 +7,7 @@ from functools import partial
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import BYTES, INT, STRING, WARNINGS
 from aurora_mysql.sql.functions.registry import (
@@ -32,7 +33,7 @@ MAX_UNGUARDED_PADDING = 1000
 
 
 @builtin(
-    "length", "octet_length", args=(BYTES,), returns=types.INT, sql="octet_length({0})", opcode={"string": "length"}
+    "length", "octet_length", args=(BYTES,), returns=types.INT, sql="octet_length({0})", opcode=opcodes.String.LENGTH
 )
 def length(data: bytes) -> int:
     return len(data)
@@ -49,7 +50,7 @@ def bit_length(data: bytes) -> int:
     args=(STRING,),
     returns=types.INT,
     sql="length({0})",
-    opcode={"string": "char_length"},
+    opcode=opcodes.String.CHAR_LENGTH,
 )
 def char_length(value: str) -> int:
     return len(value)
@@ -109,12 +110,12 @@ _case_function = partial(
 )
 
 
-@_case_function("upper", "ucase", opcode={"string": "upper"})
+@_case_function("upper", "ucase", opcode=opcodes.String.UPPER)
 def upper(value: str) -> str:
     return value.upper() if value.isascii() else value.translate(_UPPER_CASE)
 
 
-@_case_function("lower", "lcase", opcode={"string": "lower"})
+@_case_function("lower", "lcase", opcode=opcodes.String.LOWER)
 def lower(value: str) -> str:
     return value.lower() if value.isascii() else value.translate(_LOWER_CASE)
 
@@ -188,7 +189,7 @@ declare(
     "repeat",
     args=(STRING, INT),
     returns=same_string_or_binary,
-    opcode={"string": "repeat"},
+    opcode=opcodes.String.REPEAT,
     max_length=lambda lengths, counts: lengths[0] * counts[1],
 )
 

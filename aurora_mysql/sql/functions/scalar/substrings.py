@@ -8,6 +8,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree.expressions import BoundExpr
 from aurora_mysql.sql.functions.parameters import INT, STRING
 from aurora_mysql.sql.functions.registry import (
@@ -40,7 +41,7 @@ builtin(
     "mid",
     args=(STRING, INT, INT),
     returns=same_string_or_binary,
-    opcode={"string": "substring"},
+    opcode=opcodes.String.SUBSTRING,
     udf="my_substring",
     keeps_characters=True,
     syntax={exp.Substring: ("this", "start", "length")},
@@ -58,12 +59,12 @@ _string_end = partial(
 )
 
 
-@_string_end("left", opcode={"string": "left"})
+@_string_end("left", opcode=opcodes.String.LEFT)
 def left(value: str, count: int) -> str:
     return value[: max(count, 0)]
 
 
-@_string_end("right", bytewise=FIRST, opcode={"string": "right"})
+@_string_end("right", bytewise=FIRST, opcode=opcodes.String.RIGHT)
 def right(value: str, count: int) -> str:
     return value[-count:] if count > 0 else ""
 
@@ -81,7 +82,7 @@ def _list_delimiter_pins(args: Sequence[BoundExpr]) -> Sequence[Typed]:
     args=(STRING, STRING, INT),
     compares=slice(2),
     pins=_list_delimiter_pins,
-    opcode={"string": "substring_index"},
+    opcode=opcodes.String.SUBSTRING_INDEX,
 )
 def substring_index(value: str, delimiter: str, count: int) -> str:
     """Return the part of `value` before the `count`-th delimiter, or after it if `count` is negative."""
@@ -106,7 +107,7 @@ def _substring_index_backward(value: str, delimiter: str, count: int) -> str:
     return delimiter.join(value.rsplit(delimiter)[count:] if count < 0 else value.split(delimiter)[:count])
 
 
-@_part_of_string("reverse", args=(STRING,), has_udf=False, opcode={"string": "reverse"})
+@_part_of_string("reverse", args=(STRING,), has_udf=False, opcode=opcodes.String.REVERSE)
 def reverse(value: str) -> str:
     return value[::-1]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import zoneinfo
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from datetime import tzinfo
@@ -12,25 +12,25 @@ from functools import cache, partial
 from importlib import resources
 from itertools import count
 from pathlib import Path
-from typing import Any
+from typing import Concatenate, ParamSpec
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs.instructions import Code, Instruction
+from aurora_mysql.core.programs.operands import BufferId, CallId, CollationId, CursorId, Label, Register
+from aurora_mysql.core.programs.searches import Search
 from aurora_mysql.engine.ordering import load_collation
 from aurora_mysql.sql.bound_tree.tree import PythonFunction
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, Requested, RowProgram, TableUse
 from aurora_mysql.sql.parse.fingerprint import literal_key
 from aurora_mysql.sql.result import Value
 
-#: A part of a program, in the form that becomes JSON.
-Data = Any
-Register = int
-Label = int
-Buffer = int
+_Operands = ParamSpec("_Operands")
 
 #: This bounds the time of compiling, also where subqueries are repeated within each other.
 MAX_INSTRUCTIONS = 20_000
-RESULT: Buffer = 0
+RESULT = BufferId(0)
 _BYTES_PER_CHAR = 4
 
 
@@ -38,7 +38,7 @@ _BYTES_PER_CHAR = 4
 class _Skippable:
     """A context manager that is cheaper than a generator, because a program has dozens of them."""
 
-    code: list[Data]
+    code: list[Instruction | Label]
     end: Label
 
     def __enter__(self) -> Label:
@@ -54,12 +54,13 @@ class Assembler:
     def __init__(self, parameter_count: int, zone: tzinfo) -> None:
         self._zone, self._register_count = zone, parameter_count
         #: Instructions, and the labels between them. Those of the prologue run first, and label 0 starts them.
-        self._body: list[Data] = []
-        self._prologue: list[Data] = [0]
+        self._body: list[Instruction | Label] = []
+        self._prologue: list[Instruction | Label] = [Label(0)]
         self._code = self._body
-        self._labels, self._cursors, self._buffers = count(1), count(), count(RESULT + 1)
-        self._constants: dict[Any, tuple[Register, Value]] = {}
-        self._collations: dict[str, int] = {}
+        self._labels, self._cursors = map(Label, count(1)), map(CursorId, count())
+        self._buffers = map(BufferId, count(RESULT + 1))
+        self._constants: dict[Hashable, tuple[Register, Value]] = {}
+        self._collations: dict[str, CollationId] = {}
         self._calls: list[Requested] = []
         self._tables: dict[int, TableUse] = {}
         #: The ids of the tables that the program must scan, whichever candidates it chooses.
@@ -68,15 +69,20 @@ class Assembler:
         self.needs_python = self.is_locking = False
         self.found_rows: Register | None = None
 
-    def emit(self, name: str, *operands: Data) -> None:
+    def emit(self, instruction: Instruction) -> None:
         if len(self._code) > MAX_INSTRUCTIONS:
             raise NeedsDuckDB
-        self._code.append({name: operands if len(operands) > 1 else operands[0]} if operands else name)
+        self._code.append(instruction)
 
-    def compute(self, name: str, *operands: Data) -> Register:
+    def compute(
+        self,
+        build: Callable[Concatenate[Register, _Operands], Instruction],
+        *operands: _Operands.args,
+        **named: _Operands.kwargs,
+    ) -> Register:
         """Emit an instruction whose result goes to a new register, and return that register."""
         result = self.allocate()
-        self.emit(name, result, *operands)
+        self.emit(build(result, *operands, **named))
         return result
 
     def allocate(self, number: int = 1) -> Register:
@@ -102,7 +108,7 @@ class Assembler:
     def once(self) -> Iterator[None]:
         """Run the block's instructions only the first time."""
         with self.skippable() as end:
-            self.emit("Once", self.allocate(), end)
+            self.emit(instructions.once(self.allocate(), end))
             yield
 
     @contextmanager
@@ -123,28 +129,28 @@ class Assembler:
         """Remove the instructions that were emitted since the code had this `length`."""
         del self._code[length:]
 
-    def make_cursor(self) -> int:
+    def make_cursor(self) -> CursorId:
         return next(self._cursors)
 
-    def seek(self, cursor: int, searches: list[Data]) -> None:
-        self.emit(*(("SeekBest", cursor, searches) if len(searches) > 1 else ("Seek", cursor, searches[0])))
+    def seek(self, cursor: CursorId, searches: list[Search]) -> None:
+        self.emit(instructions.seek_best(cursor, searches) if searches[1:] else instructions.seek(cursor, searches[0]))
 
-    def make_buffer(self) -> Buffer:
+    def make_buffer(self) -> BufferId:
         """Return a new buffer, which is empty whenever execution passes this point."""
         buffer = next(self._buffers)
-        self.emit("Clear", buffer)
+        self.emit(instructions.clear(buffer))
         return buffer
 
     @contextmanager
-    def scan(self, buffer: Buffer, registers: list[Register]) -> Iterator[Label]:
+    def scan(self, buffer: BufferId, registers: list[Register]) -> Iterator[Label]:
         """Run the block for each row of a buffer. The provided label continues with the next row."""
         cursor = self.make_cursor()
-        self.emit("Scan", cursor, buffer)
+        self.emit(instructions.scan(cursor, buffer))
         with self.skippable() as end:
             start = self.place(self.make_label())
-            self.emit("NextBuffered", cursor, registers, end)
+            self.emit(instructions.next_buffered(cursor, registers, end))
             yield start
-            self.emit("Jump", start)
+            self.emit(instructions.jump(start))
 
     def add_constant(self, value: Value) -> Register:
         key = literal_key(value)
@@ -154,14 +160,14 @@ class Assembler:
 
     def make_variable(self, value: Value) -> Register:
         """Return a new register, which gets `value` whenever execution passes this point."""
-        return self.compute("Copy", self.add_constant(value))
+        return self.compute(instructions.copy, self.add_constant(value))
 
-    def add_collation(self, name: str) -> int:
-        return self._collations.setdefault(name, len(self._collations))
+    def add_collation(self, name: str) -> CollationId:
+        return self._collations.setdefault(name, CollationId(len(self._collations)))
 
-    def add_call(self, target: Requested) -> int:
+    def add_call(self, target: Requested) -> CallId:
         self._calls.append(target)
-        return len(self._calls) - 1
+        return CallId(len(self._calls) - 1)
 
     def use_table(self, use: TableUse) -> None:
         earlier = self._tables.get(use.table.id, use)
@@ -176,14 +182,16 @@ class Assembler:
             self._scanned_instead[table_id] = tuple(self._tables[one].table for one in scanned)
 
     def finish(self) -> RowProgram:
-        instructions, labels = list[Data](), [0] * self.make_label()
-        for item in (*self._prologue, *self._body, "Halt"):
-            if item.__class__ is int:
-                labels[item] = len(instructions)
+        emitted: list[Instruction] = []
+        labels = [0] * self.make_label()
+        for item in self._prologue + self._body:
+            if isinstance(item, int):
+                labels[item] = len(emitted)
             else:
-                instructions.append(item)
-        code = {
-            "instructions": instructions,
+                emitted.append(item)
+        emitted.append(instructions.HALT)
+        code: Code = {
+            "instructions": emitted,
             "labels": labels,
             "register_count": self._register_count,
             "cursor_count": next(self._cursors),
@@ -241,5 +249,5 @@ def _read_zone_file(name: str) -> bytes:
     return resources.files("tzdata.zoneinfo").joinpath(name).read_bytes()
 
 
-def _bind_if_pure(target: Requested) -> Callable[..., Any] | None:
+def _bind_if_pure(target: Requested) -> Callable[..., Value] | None:
     return partial(target.call, None) if isinstance(target, PythonFunction) and target.is_pure else None

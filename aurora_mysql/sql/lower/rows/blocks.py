@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from aurora_mysql.core.programs import instructions, opcodes
+from aurora_mysql.core.programs import operands as native
+from aurora_mysql.core.programs.operands import BufferId, ComparisonOperator, Label, Register
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Groups, Select, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import Aggregate, Expr, FrameBound, OrderTerm, WindowCall
-from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
 from aurora_mysql.sql.lower.rows.choices import ChoiceCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
@@ -67,7 +69,7 @@ class BlockCompiler:
         def emit_row() -> None:
             with code.skippable() as next_row:
                 if counter is not None:
-                    code.emit("Increment", counter, 1)
+                    code.emit(instructions.increment(counter, 1))
                     self._jump_if(counter, "<=", first, next_row)
                     self._jump_if(counter, ">", None if stops else last, next_row)
                 consume(self._compile_items)
@@ -87,12 +89,16 @@ class BlockCompiler:
 
     def _add_counts(self, offset: Register, limit: Register) -> Register:
         """Add two row counts. Clients write 18446744073709551615 for all rows, so both are clamped first."""
-        counts = [self._code.compute("Call", {"convert": "int"}, [one], None) for one in (offset, limit)]
-        return self._code.compute("Call", {"arithmetic": {"add": "unsigned"}}, counts, None)
+        counts = [self._code.compute(instructions.call, opcodes.Convert.INT, [one], None) for one in (offset, limit)]
+        return self._code.compute(instructions.call, opcodes.Arithmetic.add("unsigned"), counts, None)
 
-    def _jump_if(self, left: Register | None, operator: str, right: Register | None, label: Label) -> None:
+    def _jump_if(
+        self, left: Register | None, operator: ComparisonOperator, right: Register | None, label: Label
+    ) -> None:
         if left is not None and right is not None:
-            self._code.emit("JumpIf", "True", self._code.compute("Compare", operator, left, right), label)
+            self._code.emit(
+                instructions.jump_if("True", self._code.compute(instructions.compare, operator, left, right), label)
+            )
 
     def _list_plans(self, reference: BlockPlan) -> list[BlockPlan]:
         compiler, select, reads = self._compiler, self._select, list(reference.loops.list_reads())
@@ -175,7 +181,7 @@ class BlockCompiler:
         def emit_loops(inner: Body) -> None:
             def emit_match() -> None:
                 if matches is not None:
-                    self._code.emit("Increment", matches, 1)
+                    self._code.emit(instructions.increment(matches, 1))
                 inner()
 
             self._loops.emit(nest, emit_match, self._wanted if stops else None)
@@ -205,7 +211,7 @@ class BlockCompiler:
                 compiler.known[expr] = compiler.compile(expr)
                 self._live.append(compiler.known[expr])
 
-    def _replay(self, buffer: Buffer, registers: list[Register], body: Body) -> None:
+    def _replay(self, buffer: BufferId, registers: list[Register], body: Body) -> None:
         was_repeated, self._compiler.is_repeated = self._compiler.is_repeated, True
         with self._code.scan(buffer, registers):
             body()
@@ -225,15 +231,17 @@ class BlockCompiler:
                 with code.skippable() as is_needed:
                     self._jump_if(count, "<", self._wanted, is_needed)
                     for key, other in zip(keys, previous, strict=False):
-                        code.emit("JumpIf", "False", code.compute("Compare", "<=>", key, other), end)
-                code.emit("Increment", count, 1)
+                        code.emit(
+                            instructions.jump_if("False", code.compute(instructions.compare, "<=>", key, other), end)
+                        )
+                code.emit(instructions.increment(count, 1))
                 for key, other in zip(keys, previous, strict=False):
-                    code.emit("Copy", other, key)
-            code.emit("Append", buffer, [*self._live, *keys])
+                    code.emit(instructions.copy(other, key))
+            code.emit(instructions.append(buffer, [*self._live, *keys]))
 
         with code.skippable() as end:
             earlier(append)
-        code.emit("Sort", buffer, [(len(self._live) + at, term.descends) for at, term in enumerate(terms)])
+        code.emit(instructions.sort(buffer, [(len(self._live) + at, term.descends) for at, term in enumerate(terms)]))
         self._replay(buffer, list(self._live), body)
 
     def _filter(self, earlier: Stage, body: Body) -> None:
@@ -252,14 +260,14 @@ class BlockCompiler:
             self._remember([term.value for term in self._select.distinct])
             keys = self._compiler.compile_all(term.key for term in self._select.distinct)
             with code.skippable() as end:
-                code.emit("JumpIf", "True", code.compute("CountKey", seen, keys, 1), end)
+                code.emit(instructions.jump_if("True", code.compute(instructions.count_key, seen, keys, 1), end))
                 body()
 
         earlier(test)
 
     # -- groups -------------------------------------------------------------------------------------------------------
 
-    def _describe_aggregate(self, aggregate: Aggregate, locate: Callable[[Expr], int]) -> Data:
+    def _describe_aggregate(self, aggregate: Aggregate, locate: Callable[[Expr], int]) -> native.Aggregate:
         compiler, (value,) = self._compiler, aggregate.operands
         # AVG has a sum and a count of one value, which must give its warnings once.
         compiler.known[value] = compiler.compile(value)
@@ -291,9 +299,9 @@ class BlockCompiler:
                 pairs = [(0, value) if at < level else (1, null) for at, value in enumerate(values)]
                 saved = [part for flag, value in pairs for part in (code.add_constant(flag), value)]
                 key = [code.add_constant(level), *keys[:level]] if totals else keys
-                code.emit("Group", buffer, key, [*self._live, *saved], len(aggregates))
+                code.emit(instructions.group(buffer, key, [*self._live, *saved], len(aggregates)))
                 for number, aggregate in enumerate(described):
-                    code.emit("Accumulate", buffer, number, aggregate)
+                    code.emit(instructions.accumulate(buffer, number, aggregate))
 
         counter = None
         if len(self._plans) == 1 and only_counts(self._select, self._plans[0]):
@@ -301,8 +309,8 @@ class BlockCompiler:
             self._loops.counted[self._plans[0].loops.loops[-1]] = counter, None
         earlier(accumulate)
         if not groups.keys:
-            code.emit("Group", buffer, [], [null] * len(self._live), len(aggregates))
-        code.emit("FinishGroups", buffer, [aggregate.function for aggregate in aggregates])
+            code.emit(instructions.group(buffer, [], [null] * len(self._live), len(aggregates)))
+        code.emit(instructions.finish_groups(buffer, [aggregate.function for aggregate in aggregates]))
         results = code.allocate_list(len(aggregates))
         compiler.known.update(zip(aggregates, results, strict=True))
         compiler.columns.update({(self._select.block, at): register for at, register in enumerate(totals)})
@@ -317,8 +325,8 @@ class BlockCompiler:
         for count in dict.fromkeys(counts):
             with code.skippable() as end:
                 if not isinstance(value := resolve(count.operands[0], compiler.merged), tree.ColumnRef):
-                    code.emit("JumpIf", "Null", compiler.compile(value), end)
-                code.emit("Copy", compiler.known[count], self._add_counts(compiler.known[count], counter))
+                    code.emit(instructions.jump_if("Null", compiler.compile(value), end))
+                code.emit(instructions.copy(compiler.known[count], self._add_counts(compiler.known[count], counter)))
         body()
 
     # -- windows ------------------------------------------------------------------------------------------------------
@@ -327,46 +335,59 @@ class BlockCompiler:
         compiler, code, windows = self._compiler, self._code, self._select.windows
         buffer, number = code.make_buffer(), code.make_variable(0)
         row: list[Register] = []
-        described: list[Data] = []
+        described: list[native.Window] = []
 
         def locate(expr: Expr) -> int:
             row.append(compiler.compile(expr))
             return len(row) - 1
 
         def append() -> None:
-            code.emit("Increment", number, 1)
+            code.emit(instructions.increment(number, 1))
             row.extend([*self._live, number])
             with compiler.forgetting():
                 described.extend(self._describe_window(window, locate) for window in windows)
-            code.emit("Append", buffer, row)
+            code.emit(instructions.append(buffer, row))
 
         earlier(append)
         for window in described:
-            code.emit("Window", buffer, window)
-            code.emit("Sort", buffer, [(len(self._live), False)])
+            code.emit(instructions.window(buffer, window))
+            code.emit(instructions.sort(buffer, [(len(self._live), False)]))
         results = code.allocate_list(len(windows))
         compiler.known.update(zip(windows, results, strict=True))
         registers = [*self._live, *[number] * (len(row) - len(self._live)), *results]
         self._live += results
         self._replay(buffer, registers, body)
 
-    def _describe_window(self, window: WindowCall, locate: Callable[[Expr], int]) -> Data:
-        def describe_bound(bound: FrameBound) -> Data:
-            return (
-                {"Value": locate(bound)}
-                if isinstance(bound, Expr)
-                else bound
-                if isinstance(bound, str)
-                else {"Rows": bound}
-            )
+    def _describe_window(self, window: WindowCall, locate: Callable[[Expr], int]) -> native.Window:
+        def describe_bound(bound: FrameBound) -> native.FrameBound:
+            if isinstance(bound, Expr):
+                return {"Value": locate(bound)}
+            return bound if isinstance(bound, str) else {"Rows": bound}
 
-        operands: Data = list(map(locate, window.operands))
-        if window.aggregate is not None:
-            operands = [self._describe_aggregate(window.aggregate, locate)]
+        function = self._describe_window_function(window, locate)
         return {
             "partition": list(map(locate, window.partition)),
             "order": [(locate(term.key), term.descends) for term in window.order],
             "start": describe_bound(window.frame[0]),
             "end": describe_bound(window.frame[1]),
-            "function": {window.function: operands if operands[1:] else operands[0]} if operands else window.function,
+            "function": function,
         }
+
+    def _describe_window_function(self, window: WindowCall, locate: Callable[[Expr], int]) -> native.WindowFunction:
+        columns = list(map(locate, window.operands))
+        match window.function:
+            case "aggregate":
+                assert window.aggregate is not None
+                return {"aggregate": self._describe_aggregate(window.aggregate, locate)}
+            case "ntile":
+                return {"ntile": columns[0]}
+            case "lag":
+                return {"lag": native.OtherRow(*columns)}
+            case "lead":
+                return {"lead": native.OtherRow(*columns)}
+            case "nth_value":
+                return {"nth_value": native.FrameRow(*columns)}
+            case "last_value":
+                return {"last_value": columns[0]}
+            case ranking:
+                return ranking

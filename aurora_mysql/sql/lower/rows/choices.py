@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs import searches as native
+from aurora_mysql.core.programs.operands import BufferId, Label, Register
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Exists, InQuery, Source, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Label, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.loops import Body, LoopCompiler
 from aurora_mysql.sql.plan.candidates import EarlyStop, add_alternatives
@@ -26,9 +28,11 @@ class ChoiceCompiler:
         first, start = candidates[0].loops, candidates[0].count_one_row_loops()
         self.shared = Loops(first.filters, first.loops[:start])
         self._nests = [Loops(loops=plan.loops.loops[start:]) for plan in candidates]
-        self._probes: list[Data] = []
+        self._probes: list[native.Search] = []
         #: The numbers of each table's probes, by what they search.
         self._numbers: dict[Source, dict[object, int]] = {source: {} for source, _ in self._nests[0].list_reads()}
+        #: The list of probes of each described loop, with the loop's table.
+        self._probe_lists: list[tuple[list[int], Source]] = []
         self.matches = self._code.allocate()
 
     def emit(
@@ -37,7 +41,7 @@ class ChoiceCompiler:
         rate_stop: EarlyStop,
         live: list[Register],
         wanted: Register | None,
-    ) -> Buffer:
+    ) -> BufferId:
         """Return a buffer with the `live` registers of the first `wanted` rows, which `emit_rows` produces."""
         code, compiler, scanned = self._code, self._compiler, list[set[int]]()
         self._loops.fill_derived_tables(self._nests[0], only_volatile=False)
@@ -45,36 +49,45 @@ class ChoiceCompiler:
         pairs = list(zip(self._candidates, self._nests, strict=True))
         with compiler.forgetting(), code.skippable() as end:
             described = [self._describe(nest, stops_early=bool(rate_stop(plan))) for plan, nest in pairs]
-            for one in (one for candidate in described for one in candidate["loops"]):
-                one["probes"] = list(one["probes"])
-            choice = {"probes": self._probes, "candidates": described, "wanted": wanted, "matches": self.matches}
-            code.emit("Choose", choice)
+            for probes, source in self._probe_lists:  # Only now have all candidates added their probes.
+                probes += self._numbers[source].values()
+            choice: native.Choice = {
+                "probes": self._probes,
+                "candidates": described,
+                "wanted": wanted,
+                "matches": self.matches,
+            }
+            code.emit(instructions.choose(choice))
             for (plan, nest), candidate in zip(pairs, described, strict=True):
                 code.scanned_tables = set()
                 compiler.planner.note_plan(plan, code.place(candidate["start"]))
-                code.emit("Clear", buffer)
+                code.emit(instructions.clear(buffer))
                 emit_rows(plan, nest, partial(self._append, buffer, live, code.make_variable(0), wanted, end))
-                code.emit("Jump", end)
+                code.emit(instructions.jump(end))
                 code.place(candidate["end"])
                 scanned.append(code.scanned_tables)
                 if any(search.has_subquery for search in nest.loops[0].searches):
                     code.offer_scans(scanned[0], scanned[-1])
-        code.emit("EndChoice")
+        code.emit(instructions.END_CHOICE)
         code.scanned_tables = earlier_scans | scanned[0] if all(scanned) else earlier_scans
         return buffer
 
-    def _append(self, rows: Buffer, live: list[Register], count: Register, wanted: Register | None, end: Label) -> None:
-        self._code.emit("Append", rows, list(live))
+    def _append(
+        self, rows: BufferId, live: list[Register], count: Register, wanted: Register | None, end: Label
+    ) -> None:
+        self._code.emit(instructions.append(rows, list(live)))
         if wanted is not None:
-            self._code.emit("Increment", count, 1)
-            self._code.emit("JumpIf", "True", self._code.compute("Compare", ">=", count, wanted), end)
+            self._code.emit(instructions.increment(count, 1))
+            self._code.emit(
+                instructions.jump_if("True", self._code.compute(instructions.compare, ">=", count, wanted), end)
+            )
 
-    def _describe(self, nest: Loops, *, stops_early: bool) -> Data:
+    def _describe(self, nest: Loops, *, stops_early: bool) -> native.Candidate:
         earlier = self._list_subquery_reads(nest.loops[0])
-        loops = [
+        loops: list[native.Loop] = [
             {
                 "table": source.table.id if isinstance(source, TableSource) else None,
-                "probes": self._numbers.setdefault(source, {}).values(),  # later candidates add to this view
+                "probes": self._reserve_probes(source),
                 "reads": self._describe_reads(source, loop),
                 "subqueries": sum(isinstance(one, InQuery | Exists) for one in loop.filters),
                 "is_optional": loop not in nest.loops and (source, loop) not in earlier,
@@ -83,6 +96,13 @@ class ChoiceCompiler:
         ]
         start, end = self._code.make_label(), self._code.make_label()
         return {"start": start, "end": end, "loops": loops, "stops_early": stops_early and not earlier}
+
+    def _reserve_probes(self, source: Source) -> list[int]:
+        """Return an empty list, which :meth:`emit` fills with the numbers of all probes of `source`."""
+        self._numbers.setdefault(source, {})
+        probes: list[int] = []
+        self._probe_lists.append((probes, source))
+        return probes
 
     def _list_subquery_reads(self, loop: Loop) -> list[tuple[Source, Loop]]:
         """Return the loops of the subquery whose values `loop` searches, which cost as much as outer loops."""
@@ -93,12 +113,12 @@ class ChoiceCompiler:
                 return list(plan.loops.list_reads())
         return []
 
-    def _describe_reads(self, source: Source, loop: Loop) -> Data:
+    def _describe_reads(self, source: Source, loop: Loop) -> list[native.Read]:
         if not isinstance(source, TableSource):
             return [{"Buffer": self._loops.filled[source]} if source in self._loops.filled else {"Rows": _UNKNOWN_ROWS}]
         return list(filter(None, (self._describe_search(source, one) for one in loop.searches if one.is_restricted)))
 
-    def _describe_search(self, source: TableSource, search: Search) -> Data:
+    def _describe_search(self, source: TableSource, search: Search) -> native.Read | None:
         values = tuple(value for one in search.list_restrictions() for value in one.values)
         inputs = self._compiler.planner.dependencies.find_all(values, self._compiler.merged)
         if not search.has_subquery and not any(owner in self._numbers for owner, _ in inputs):
@@ -110,4 +130,4 @@ class ChoiceCompiler:
             return {"Rows": len(search.ranges)}
         if search.inverted or not (parts := len(search.ranges[0].prefix)):
             return {"Rows": _UNKNOWN_ROWS} if search.is_narrow else None
-        return {"Key": (search.index.number, parts)}
+        return {"Key": native.JoinedKey(search.index.number, parts)}

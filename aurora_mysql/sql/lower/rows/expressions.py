@@ -11,6 +11,9 @@ from functools import partial
 from typing import Any
 
 from aurora_mysql.catalog.collations.keys import is_binary_collation, pads_space
+from aurora_mysql.core.programs import instructions, opcodes
+from aurora_mysql.core.programs.operands import BufferId, Label, Register, Test
+from aurora_mysql.core.programs.searches import Index
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.operators import DuckDBCall
@@ -18,13 +21,14 @@ from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run, Source
 from aurora_mysql.sql.context.statement_values import Now
 from aurora_mysql.sql.lower.duckdb.parameters import bind_sources
-from aurora_mysql.sql.lower.rows.assembler import Assembler, Buffer, Label, Register
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, TableUse
 from aurora_mysql.sql.lower.rows.repetitions import RepetitionCompiler, RepetitionState
 from aurora_mysql.sql.lower.rows.single_node import lower_single_node
 from aurora_mysql.sql.plan.indexes import describe_indexes
 from aurora_mysql.sql.plan.joins import AccessPlanner
 from aurora_mysql.sql.plan.locks import Lock
+from aurora_mysql.sql.result import Value
 
 #: Emits the instructions that take one row of a query. It receives a function that compiles the row's values.
 Consumer = Callable[[Callable[[], list[Register]]], None]
@@ -42,7 +46,7 @@ def _read_fixed_time(digits: int, run: Run) -> dt.datetime:
     return time
 
 
-def _list_parameter(index: int, run: Run) -> list[tuple[Any]]:
+def _list_parameter(index: int, run: Run) -> list[tuple[Value]]:
     return [(value,) for value in run.params[index]]
 
 
@@ -73,7 +77,8 @@ class ExpressionCompiler(ABC):
         self.keeps_order, self.has_packed_lists = True, False
         self._hoisted: dict[Expr, Register] = {}
         #: The flag and the register or buffer of each node whose effects must happen once.
-        self._shared: dict[Expr | Query, list[int]] = {}
+        self._shared: dict[Expr, list[Register]] = {}
+        self._shared_rows: dict[Query, tuple[Register, BufferId]] = {}
         self._repetition_state = RepetitionState()
         #: The instructions that are being emitted may run more than once.
         self.is_repeated = False
@@ -115,12 +120,16 @@ class ExpressionCompiler(ABC):
         with self.forgetting(), code.skippable() as end:
             for operand in map(find_origin, fallback.operands):
                 self.known[operand] = self.compile(operand)
-            code.emit("OnFailure", failure)
-            code.emit("Copy", result, handler(self, expr))
-            code.emit("OnFailure", None)
-            code.emit("Jump", end)
+            code.emit(instructions.on_failure(failure))
+            code.emit(instructions.copy(result, handler(self, expr)))
+            code.emit(instructions.on_failure(None))
+            code.emit(instructions.jump(end))
             code.place(failure)
-            code.emit("Copy", result, self.request(lower_single_node(fallback), self.compile_all(fallback.operands)))
+            code.emit(
+                instructions.copy(
+                    result, self.request(lower_single_node(fallback), self.compile_all(fallback.operands))
+                )
+            )
         return result
 
     @contextmanager
@@ -140,7 +149,7 @@ class ExpressionCompiler(ABC):
                 self.jump_unless(condition.operands, label)
             else:
                 test = condition.operands[1] if isinstance(condition, tree.InQuery) else condition
-                self.code.emit("JumpIf", "NotTrue", self.compile(test), label)
+                self.code.emit(instructions.jump_if("NotTrue", self.compile(test), label))
 
     def _compile_node(self, expr: Expr) -> Register:
         handler = _HANDLERS.get(type(expr))
@@ -169,11 +178,11 @@ class ExpressionCompiler(ABC):
 
     def _compile_call(self, expr: tree.Call) -> Register:
         fallback = None if expr.fallback is None else self.code.add_call(expr.fallback)
-        return self.code.compute("Call", expr.opcode, self.compile_all(expr.operands), fallback)
+        return self.code.compute(instructions.call, expr.opcode, self.compile_all(expr.operands), fallback)
 
     def _compile_random(self, _: tree.Random) -> Register:
         self.is_volatile = True
-        return self.code.compute("Random")
+        return self.code.compute(instructions.random)
 
     def _compile_python_call(self, expr: tree.PythonCall) -> Register:
         site = expr.function.stored
@@ -189,7 +198,9 @@ class ExpressionCompiler(ABC):
             raise NeedsDuckDB  # The statement's own call could return another value than the locked one.
 
         def invoke() -> Register:
-            return code.compute("Invoke", site.name, code.add_call(expr.function), self.compile_all(expr.operands))
+            return code.compute(
+                instructions.invoke, site.name, code.add_call(expr.function), self.compile_all(expr.operands)
+            )
 
         return invoke() if site.is_pure or expr.is_volatile else self._compile_once(expr, invoke)
 
@@ -202,21 +213,21 @@ class ExpressionCompiler(ABC):
             self._shared[expr] = code.allocate_list(2)
         is_done, result = self._shared[expr]
         with code.skippable() as end:
-            code.emit("JumpIf", "NotNull", is_done, end)
-            code.emit("Copy", result, compile_value())
-            code.emit("Copy", is_done, code.add_constant(1))
+            code.emit(instructions.jump_if("NotNull", is_done, end))
+            code.emit(instructions.copy(result, compile_value()))
+            code.emit(instructions.copy(is_done, code.add_constant(1)))
         return result
 
-    def fill_once(self, query: Query) -> Buffer:
+    def fill_once(self, query: Query) -> BufferId:
         """Return the rows of an uncorrelated query with effects, which all its readers share."""
         code = self.code
-        if query not in self._shared:
+        if query not in self._shared_rows:
             with code.in_prologue():
-                self._shared[query] = [code.allocate(), code.make_buffer()]
-        is_started, buffer = self._shared[query]
+                self._shared_rows[query] = code.allocate(), code.make_buffer()
+        is_started, buffer = self._shared_rows[query]
         with code.skippable() as end:
-            code.emit("Once", is_started, end)
-            self.emit_query(query, lambda compile_row: code.emit("Append", buffer, compile_row()))
+            code.emit(instructions.once(is_started, end))
+            self.emit_query(query, lambda compile_row: code.emit(instructions.append(buffer, compile_row())))
         return buffer
 
     def _compile_duckdb_call(self, expr: DuckDBCall) -> Register:
@@ -224,21 +235,25 @@ class ExpressionCompiler(ABC):
         return self.request(lower_single_node(expr), self.compile_all(expr.operands))
 
     def request(self, function: PythonFunction, arguments: Sequence[Register] = ()) -> Register:
-        return self.code.compute("Request", self.code.add_call(function), arguments)
+        return self.code.compute(instructions.request, self.code.add_call(function), arguments)
 
     def _compile_text_search(self, expr: tree.TextSearch) -> Register:
         code, number = self.code, describe_indexes(expr.table).inverted[expr.index.name].number
         code.use_table(TableUse(expr.table, is_fetched=False, has_terms=True))
-        index = {"table": expr.table.id, "number": number, "parts": [], "is_whole_key": False}
-        return code.compute("TextSearch", index, expr.mode, self.compile(expr.operands[0]), code.add_call(expr.refusal))
+        index: Index = {"table": expr.table.id, "number": number, "parts": [], "is_whole_key": False}
+        return code.compute(
+            instructions.text_search, index, expr.mode, self.compile(expr.operands[0]), code.add_call(expr.refusal)
+        )
 
     def _compile_relevance(self, expr: tree.Relevance) -> Register:
         search, *columns = self.compile_all(expr.operands)
-        return self.code.compute("Relevance", search, columns)
+        return self.code.compute(instructions.relevance, search, columns)
 
     def _compile_current_time(self, expr: tree.CurrentTime) -> Register:
         digits = expr.type.scale
-        return self.code.compute("Now", digits, self.code.add_call(PythonFunction(partial(_read_fixed_time, digits))))
+        return self.code.compute(
+            instructions.now, digits, self.code.add_call(PythonFunction(partial(_read_fixed_time, digits)))
+        )
 
     def _compile_collation_key(self, expr: tree.CollationKey) -> Register:
         return self._compute_key(self.compile(expr.operands[0]), expr.collation, is_sorted=expr.is_sorted)
@@ -246,7 +261,8 @@ class ExpressionCompiler(ABC):
     def _compute_key(self, text: Register, collation: str | None, *, is_sorted: bool) -> Register:
         if collation is None or (is_binary_collation(collation) and not pads_space(collation)):
             return text
-        return self.code.compute("SortKey" if is_sorted else "EqualityKey", text, self.code.add_collation(collation))
+        build = instructions.sort_key if is_sorted else instructions.equality_key
+        return self.code.compute(build, text, self.code.add_collation(collation))
 
     def _compile_key(self, expr: Expr, collation: str | None, *, is_sorted: bool = False) -> Register:
         if collation is not None:
@@ -256,18 +272,18 @@ class ExpressionCompiler(ABC):
     def _compile_comparison(self, expr: tree.Comparison) -> Register:
         is_sorted = expr.operator in _ORDERED
         left, right = (self._compile_key(side, expr.collation, is_sorted=is_sorted) for side in expr.operands)
-        return self.code.compute("Compare", expr.operator, left, right)
+        return self.code.compute(instructions.compare, expr.operator, left, right)
 
-    def load_list(self, index: int) -> Buffer:
+    def load_list(self, index: int) -> BufferId:
         """Return a buffer with the values of a list parameter."""
         code = self.code
         with code.once():
             buffer = code.make_buffer()
             if self.has_packed_lists:
-                code.emit("Unpack", buffer, index, 1)
+                code.emit(instructions.unpack(buffer, index, 1))
             else:
                 code.needs_python = True
-                code.emit("Load", buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), [])
+                code.emit(instructions.load(buffer, code.add_call(PythonFunction(partial(_list_parameter, index))), []))
         return buffer
 
     def _compile_in_list(self, expr: tree.InList) -> Register:
@@ -279,35 +295,42 @@ class ExpressionCompiler(ABC):
         is_uniform = len(kinds) == 1 and all(isinstance(one, tree.Parameter) for one in items)
         if expr.list_index is None and not (is_uniform and len(items) > _MAX_COMPARED_ITEMS):
             tests = (partial(self._compare_item, subject, item, expr.collation) for item in items)
-            return self._connect("or", "True", tests)
+            return self._connect(tests, is_and=False)
         with code.once():
             keys, ignored = code.make_buffer(), code.allocate()
             for item in items:
-                code.emit("CountKey", ignored, keys, [self._compile_key(item, expr.collation)], 1)
+                code.emit(instructions.count_key(ignored, keys, [self._compile_key(item, expr.collation)], 1))
             if expr.list_index is not None:
                 with code.scan(self.load_list(expr.list_index), [ignored]):
                     code.emit(
-                        "CountKey", ignored, keys, [self._compute_key(ignored, expr.collation, is_sorted=False)], 1
+                        instructions.count_key(
+                            ignored, keys, [self._compute_key(ignored, expr.collation, is_sorted=False)], 1
+                        )
                     )
         with code.skippable() as end:
             result = code.make_variable(None)
-            code.emit("JumpIf", "Null", subject, end)
-            code.emit("Compare", result, ">", code.compute("CountKey", keys, [subject], 0), code.add_constant(0))
+            code.emit(instructions.jump_if("Null", subject, end))
+            code.emit(
+                instructions.compare(
+                    result, ">", code.compute(instructions.count_key, keys, [subject], 0), code.add_constant(0)
+                )
+            )
         return result
 
     def _compare_item(self, subject: Register, item: Expr, collation: str | None) -> Register:
-        return self.code.compute("Compare", "=", subject, self._compile_key(item, collation))
+        return self.code.compute(instructions.compare, "=", subject, self._compile_key(item, collation))
 
     def _compile_connective(self, expr: Expr) -> Register:
-        name, decisive = ("and", "False") if isinstance(expr, tree.And) else ("or", "True")
-        return self._connect(name, decisive, (partial(self.compile, operand) for operand in expr.operands))
+        conditions = (partial(self.compile, operand) for operand in expr.operands)
+        return self._connect(conditions, is_and=isinstance(expr, tree.And))
 
-    def _connect(self, name: str, decisive: str, conditions: Iterable[Callable[[], Register]]) -> Register:
-        result = self.code.make_variable(int(name == "and"))
+    def _connect(self, conditions: Iterable[Callable[[], Register]], *, is_and: bool) -> Register:
+        result, opcode = self.code.make_variable(int(is_and)), opcodes.Logic.AND if is_and else opcodes.Logic.OR
+        decisive: Test = "False" if is_and else "True"
         with self.code.skippable() as end:
             for compile_condition in conditions:
-                self.code.emit("Call", result, {"logic": name}, [result, compile_condition()], None)
-                self.code.emit("JumpIf", decisive, result, end)
+                self.code.emit(instructions.call(result, opcode, [result, compile_condition()], None))
+                self.code.emit(instructions.jump_if(decisive, result, end))
         return result
 
     def _compile_case(self, expr: tree.Case) -> Register:
@@ -316,10 +339,10 @@ class ExpressionCompiler(ABC):
             for condition, value in zip(expr.operands[::2], expr.operands[1::2], strict=False):
                 with code.skippable() as next_branch:
                     self.jump_unless((condition,), next_branch)
-                    code.emit("Copy", result, self.compile(value))
-                    code.emit("Jump", end)
+                    code.emit(instructions.copy(result, self.compile(value)))
+                    code.emit(instructions.jump(end))
             needs_python = code.needs_python  # the default is often for rare values
-            code.emit("Copy", result, self.compile(expr.operands[-1]))
+            code.emit(instructions.copy(result, self.compile(expr.operands[-1])))
             code.needs_python = needs_python
         return result
 
@@ -327,8 +350,8 @@ class ExpressionCompiler(ABC):
         result = self.code.allocate()
         with self.code.skippable() as end:
             for operand in expr.operands:
-                self.code.emit("Copy", result, self.compile(operand))
-                self.code.emit("JumpIf", "NotNull", result, end)
+                self.code.emit(instructions.copy(result, self.compile(operand)))
+                self.code.emit(instructions.jump_if("NotNull", result, end))
         return result
 
     def _compile_let(self, expr: tree.Let) -> Register:
@@ -341,8 +364,8 @@ class ExpressionCompiler(ABC):
         code, result = self.code, self.code.make_variable(0)
 
         def consume(_: object) -> None:
-            code.emit("Copy", result, code.add_constant(1))
-            code.emit("Jump", end)
+            code.emit(instructions.copy(result, code.add_constant(1)))
+            code.emit(instructions.jump(end))
 
         if isinstance(query := expr.query, Select) and not (query.having or query.order):
             query = replace(query, items=())  # an index can then cover SELECT *
@@ -355,10 +378,10 @@ class ExpressionCompiler(ABC):
 
         def consume(compile_row: Callable[[], list[Register]]) -> None:
             with code.skippable() as is_first:
-                code.emit("JumpIf", "Null", flag, is_first)
+                code.emit(instructions.jump_if("Null", flag, is_first))
                 self.request(PythonFunction(_refuse_rows))
-            code.emit("Copy", flag, code.add_constant(1))
-            code.emit("Copy", result, compile_row()[0])
+            code.emit(instructions.copy(flag, code.add_constant(1)))
+            code.emit(instructions.copy(result, compile_row()[0]))
 
         self.emit_query(expr.query, consume, wanted=2)
         return result

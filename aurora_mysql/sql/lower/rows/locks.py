@@ -11,10 +11,12 @@ from dataclasses import dataclass, replace
 from datetime import tzinfo
 from functools import cached_property
 
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs import searches as native
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, list_sources
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Assembler, Data
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.lower.rows.queries import QueryCompiler, compile_query
 from aurora_mysql.sql.lower.rows.searches import compile_search
@@ -162,20 +164,20 @@ class _RangeCompiler:
         code.seek(cursor, search)
         with code.skippable() as end:
             start, body = code.place(code.make_label()), code.make_label()
-            code.emit("NextRow", cursor, registers[0] if registers else 0, width, end)
+            code.emit(instructions.next_row(cursor, registers[0] if registers else 0, width, end))
             code.place(body)
             self.emit(dependents)
-            code.emit("Jump", start)
+            code.emit(instructions.jump(start))
         if read.is_optional and width:
             with code.skippable() as end:
-                code.emit("JumpIf", "True", is_padded, end)
+                code.emit(instructions.jump_if("True", is_padded, end))
                 for register in registers:
-                    code.emit("Copy", register, code.add_constant(None))
-                code.emit("Copy", is_padded, code.add_constant(1))
-                code.emit("Jump", body)
+                    code.emit(instructions.copy(register, code.add_constant(None)))
+                code.emit(instructions.copy(is_padded, code.add_constant(1)))
+                code.emit(instructions.jump(body))
         compiler.columns = columns
 
-    def _try_compile(self, read: _Read, width: int) -> list[Data] | None:
+    def _try_compile(self, read: _Read, width: int) -> list[native.Search] | None:
         """Return the compiled searches, or None if the program can't compute the searched values."""
         compiler = self._compiler
         saved, length = (compiler.columns, compiler.known, compiler.merged, compiler.is_repeated), self.code.length

@@ -6,12 +6,14 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import nullcontext
 from functools import partial
 
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs import searches as native
+from aurora_mysql.core.programs.operands import BufferId, Label, Register
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, DerivedSource, SuppliedSource
 from aurora_mysql.sql.bound_tree.tree import ROW_NUMBER, Comparison, Expr, Query, Source, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Buffer, Data, Register
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler, find_origin
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
-from aurora_mysql.sql.lower.rows.searches import Counted, compile_search, describe_reading
+from aurora_mysql.sql.lower.rows.searches import compile_search, describe_reading
 from aurora_mysql.sql.plan.covering import (
     find_covering,
     is_anti_join,
@@ -43,9 +45,9 @@ class LoopCompiler:
         evaluated = [one for plan in plans for one in plan.loops.list_expressions()]
         used = kept | compiler.planner.dependencies.find_all(evaluated, compiler.merged)
         self._evaluated = [*later, *evaluated]
-        self.counted: dict[Loop, Counted] = {}
+        self.counted: dict[Loop, native.Counted] = {}
         self._registers: dict[Source, list[Register]] = {}
-        self.filled: dict[Source, Buffer] = {}
+        self.filled: dict[Source, BufferId] = {}
         for source, _ in plans[0].loops.list_reads():
             if isinstance(source, CurrentRow):
                 continue
@@ -69,7 +71,9 @@ class LoopCompiler:
             if isinstance(source, DerivedSource) and self._can_fill(source, only_volatile):
                 self.filled[source] = self._fill(source, loop.query)
 
-    def compile_searches(self, source: TableSource, searches: Sequence[Search], wanted: Register | None) -> list[Data]:
+    def compile_searches(
+        self, source: TableSource, searches: Sequence[Search], wanted: Register | None
+    ) -> list[native.Search]:
         """Compile searches, whose values become known, so that each is computed once."""
         compiler = self._compiler
         restrictions = [one for search in searches for one in search.list_restrictions() if not one.repeated]
@@ -77,7 +81,7 @@ class LoopCompiler:
             compiler.known[value] = compiler.compile(value)
         return [compile_search(compiler, source, one, wanted, len(self._registers.get(source, ()))) for one in searches]
 
-    def _add_reading(self, loop: Loop, search: Search, described: Data) -> None:
+    def _add_reading(self, loop: Loop, search: Search, described: native.Search) -> None:
         planner, merged, (scan,) = self._compiler.planner, self._compiler.merged, described["scans"]
         covering = find_covering(loop, search, self._evaluated, planner.dependencies, merged)
         can_count = loop in self.counted and list_implied(loop, search, merged).issuperset(loop.filters)
@@ -118,7 +122,7 @@ class LoopCompiler:
                 for key in keys:
                     compiler.known.pop(key, None)
                 if cursor is not None and (compiler.locks is not None or compiler.planner.compiled is not None):
-                    code.emit("LockMatch", cursor, end)
+                    code.emit(instructions.lock_match(cursor, end))
                 self._emit_loops(loops[1:], body, wanted)
             compiler.is_repeated = was_repeated
 
@@ -139,19 +143,19 @@ class LoopCompiler:
                 compiler.planner.compiled.loops[cursor] = loop
             with code.skippable() as end:
                 start = code.place(code.make_label())
-                code.emit("NextRow", cursor, registers[0] if registers else 0, len(registers), end)
+                code.emit(instructions.next_row(cursor, registers[0] if registers else 0, len(registers), end))
                 emit_rest()
-                code.emit("Jump", start)
+                code.emit(instructions.jump(start))
         elif isinstance(loop.source, DerivedSource | SuppliedSource):
             number, *registers = self._registers[loop.source]
-            code.emit("Copy", number, code.add_constant(0))
-            start, earlier = code.place(code.make_label()), code.compute("Copy", number)
+            code.emit(instructions.copy(number, code.add_constant(0)))
+            start, earlier = code.place(code.make_label()), code.compute(instructions.copy, number)
             rows = self.filled[loop.source] if loop.source in self.filled else self._fill(loop.source, loop.query)
             with code.scan(rows, registers):
-                code.emit("Increment", number, 1)
+                code.emit(instructions.increment(number, 1))
                 emit_rest()
             if isinstance(loop.source, SuppliedSource) and loop.source.is_batched:
-                code.emit("JumpIf", "True", code.compute("Compare", ">", number, earlier), start)
+                code.emit(instructions.jump_if("True", code.compute(instructions.compare, ">", number, earlier), start))
         else:
             raise NeedsDuckDB
 
@@ -166,7 +170,7 @@ class LoopCompiler:
                     if is_outer and VOLATILE[0] in owners and not dependencies.has_volatile_builtin(side):
                         yield find_origin(side)
 
-    def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> Buffer:
+    def _fill(self, source: DerivedSource | SuppliedSource, query: Query | None) -> BufferId:
         compiler, code = self._compiler, self._code
         if isinstance(source, DerivedSource):
             inputs = compiler.planner.dependencies.find(source.query)
@@ -180,11 +184,11 @@ class LoopCompiler:
             buffer = code.make_buffer()
             if isinstance(source, DerivedSource):
                 compiler.emit_query(
-                    query or source.query, lambda compile_row: code.emit("Append", buffer, compile_row())
+                    query or source.query, lambda compile_row: code.emit(instructions.append(buffer, compile_row()))
                 )
             else:
                 code.needs_python = True
-                code.emit("Load", buffer, code.add_call(source.load), compiler.compile_all(source.arguments))
+                code.emit(instructions.load(buffer, code.add_call(source.load), compiler.compile_all(source.arguments)))
         return buffer
 
     def _emit_optional(self, nest: Loops, body: Body, wanted: Register | None, *, is_anti: bool) -> None:
@@ -194,18 +198,18 @@ class LoopCompiler:
         if is_anti and all(loop.search and loop.search.is_restricted for loop in nest.loops):
             wanted = code.add_constant(1)
 
-        def emit_match(end: int) -> None:
-            code.emit("Copy", has_row, code.add_constant(1))
+        def emit_match(end: Label) -> None:
+            code.emit(instructions.copy(has_row, code.add_constant(1)))
             if is_anti:
-                code.emit("Jump", end)
+                code.emit(instructions.jump(end))
             code.place(body_start)
             body()
-            code.emit("JumpIf", "True", is_padded, end)
+            code.emit(instructions.jump_if("True", is_padded, end))
 
         with code.skippable() as end:
             self._emit_nest(nest, partial(emit_match, end), wanted)
-            code.emit("JumpIf", "True", has_row, end)
+            code.emit(instructions.jump_if("True", has_row, end))
             for register in (one for source, _ in nest.list_reads() for one in self._registers.get(source, ())):
-                code.emit("Copy", register, code.add_constant(None))
-            code.emit("Copy", is_padded, code.add_constant(1))
-            code.emit("Jump", body_start)
+                code.emit(instructions.copy(register, code.add_constant(None)))
+            code.emit(instructions.copy(is_padded, code.add_constant(1)))
+            code.emit(instructions.jump(body_start))

@@ -6,12 +6,14 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import tzinfo
 
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs.operands import BufferId, Register
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.operators import DuckDBCall
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Recursion, Select, SetOperation
 from aurora_mysql.sql.bound_tree.tree import Expr, PythonFunction, Query, Run
-from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler, Buffer, Register
+from aurora_mysql.sql.lower.rows.assembler import RESULT, Assembler
 from aurora_mysql.sql.lower.rows.blocks import BlockCompiler
 from aurora_mysql.sql.lower.rows.expressions import Consumer, ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
@@ -40,11 +42,11 @@ class QueryCompiler(ExpressionCompiler):
         self.columns, self.known, self.merged = outer
 
     def _count(
-        self, buffer: Buffer, source: CurrentRow, keys: Sequence[Expr], row: list[Register], step: int
+        self, buffer: BufferId, source: CurrentRow, keys: Sequence[Expr], row: list[Register], step: int
     ) -> Register:
         """Return how often `buffer` has counted the key of a row, and add `step` to that."""
         self.columns.update({(source, at): register for at, register in enumerate(row)})
-        return self.code.compute("CountKey", buffer, self.compile_all(keys), step)
+        return self.code.compute(instructions.count_key, buffer, self.compile_all(keys), step)
 
     def _emit_set_operation(self, query: SetOperation, consume: Consumer) -> None:
         code, is_union = self.code, query.operator == "union"
@@ -57,11 +59,11 @@ class QueryCompiler(ExpressionCompiler):
             row = compile_row()
             with code.skippable() as end:
                 if query.is_distinct:
-                    code.emit("JumpIf", "True", self._count(result, query.row, query.keys, row, 1), end)
+                    code.emit(instructions.jump_if("True", self._count(result, query.row, query.keys, row, 1), end))
                 if not is_union:
                     matches = self._count(others, query.row, query.keys, row, -1)
-                    code.emit("JumpIf", "True" if query.operator == "except" else "False", matches, end)
-                code.emit("Append", result, row)
+                    code.emit(instructions.jump_if("True" if query.operator == "except" else "False", matches, end))
+                code.emit(instructions.append(result, row))
 
         for branch in () if is_union else query.branches[1:]:
             self.emit_query(branch, count_other)
@@ -82,10 +84,10 @@ class QueryCompiler(ExpressionCompiler):
             row = compile_row()
             with code.skippable() as end:
                 if query.keys:
-                    code.emit("JumpIf", "True", self._count(queue, query.new_row, query.keys, row, 1), end)
-                code.emit("Append", queue, [*row, depth])
-                is_too_deep = code.compute("Compare", ">=", depth, code.add_constant(max(max_depth, 1)))
-                code.emit("JumpIf", "NotTrue", is_too_deep, end)
+                    code.emit(instructions.jump_if("True", self._count(queue, query.new_row, query.keys, row, 1), end))
+                code.emit(instructions.append(queue, [*row, depth]))
+                is_too_deep = code.compute(instructions.compare, ">=", depth, code.add_constant(max(max_depth, 1)))
+                code.emit(instructions.jump_if("NotTrue", is_too_deep, end))
                 self.request(PythonFunction(refuse_depth))
 
         self.emit_query(query.seed, add)
@@ -93,7 +95,7 @@ class QueryCompiler(ExpressionCompiler):
         self.columns.update({(query.row, at): register for at, register in enumerate(registers)})
         with code.scan(queue, [*registers, depth]):
             consume(lambda: registers)
-            code.emit("Increment", depth, 1)
+            code.emit(instructions.increment(depth, 1))
             for step in query.steps:
                 self.emit_query(step, add)
 
@@ -113,7 +115,9 @@ def compile_query(
     compiler = QueryCompiler(code, planner)
     compiler.fallbacks, compiler.locks, compiler.has_packed_lists = fallbacks or {}, locks, has_packed_lists
     try:
-        compiler.emit_query(query, lambda compile_row: code.emit("Append", RESULT, compile_row()), is_top=True)
+        compiler.emit_query(
+            query, lambda compile_row: code.emit(instructions.append(RESULT, compile_row())), is_top=True
+        )
     except RecursionError:
         raise NeedsDuckDB from None
     items = query.items if isinstance(query, Select) else ()
@@ -154,7 +158,7 @@ def compile_function(
     compiler.parameters = {index: register for register, index in enumerate(literals)}
     compiler.columns = {column: register for register, column in enumerate(columns, len(literals))}
     try:
-        code.emit("Append", RESULT, [compiler.compile(value)])
+        code.emit(instructions.append(RESULT, [compiler.compile(value)]))
     except RecursionError:
         raise NeedsDuckDB from None
     return code.finish()

@@ -10,9 +10,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
+from aurora_mysql.core.programs import instructions, opcodes
+from aurora_mysql.core.programs.operands import BufferId, Label, Register
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.tree import Expr
-from aurora_mysql.sql.lower.rows.assembler import Assembler, Buffer, Label, Register
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
 from aurora_mysql.sql.parse.samples import Repetition
 from aurora_mysql.sql.plan.repeated_keys import RepeatedKeys, list_tests, match_keys
@@ -31,9 +33,9 @@ class _Compiler(Protocol):
 class RepetitionState:
     """Has the buffers that a program's prologue fills, and the registers of the current unit's literals."""
 
-    units: dict[Repetition, Buffer] = field(default_factory=dict)
-    values: dict[RepeatedKeys, Buffer] = field(default_factory=dict)
-    keys: dict[RepeatedKeys, Buffer] = field(default_factory=dict)
+    units: dict[Repetition, BufferId] = field(default_factory=dict)
+    values: dict[RepeatedKeys, BufferId] = field(default_factory=dict)
+    keys: dict[RepeatedKeys, BufferId] = field(default_factory=dict)
     literals: dict[int, Register] = field(default_factory=dict)
 
 
@@ -46,7 +48,7 @@ class RepetitionCompiler(NamedTuple):
             raise NeedsDuckDB  # the planner has moved the literal out of its unit
         return self.state.literals[index]
 
-    def list_values(self, keys: RepeatedKeys) -> Buffer:
+    def list_values(self, keys: RepeatedKeys) -> BufferId:
         """Return a buffer with the constants of each unit, for the search of an index."""
         if keys not in self.state.values:
             self.state.values[keys] = self._evaluate(keys.repetition, [part.values for part in keys.parts])
@@ -61,8 +63,10 @@ class RepetitionCompiler(NamedTuple):
         result = code.make_variable(0)
         with code.skippable() as end, self._scan(repetition) as unit:
             for number in self._dispatch(repetition, unit):
-                code.emit("Call", result, {"logic": "or"}, [result, self.compiler.compile(tests[number])], None)
-                code.emit("JumpIf", "True", result, end)
+                code.emit(
+                    instructions.call(result, opcodes.Logic.OR, [result, self.compiler.compile(tests[number])], None)
+                )
+                code.emit(instructions.jump_if("True", result, end))
         return result
 
     def compile_case(self, expr: tree.RepeatedCase) -> Register:
@@ -73,9 +77,9 @@ class RepetitionCompiler(NamedTuple):
             with self._scan(repetition) if keys is None else self._if_found(keys) as unit, code.skippable() as skip:
                 for number in self._dispatch(repetition, unit):
                     compiler.jump_unless([conditions[number]] if keys is None else (), skip)
-                    code.emit("Copy", result, compiler.compile(values[number]))
-                    code.emit("Jump", end)
-            code.emit("Copy", result, compiler.compile(expr.operands[-1]))
+                    code.emit(instructions.copy(result, compiler.compile(values[number])))
+                    code.emit(instructions.jump(end))
+            code.emit(instructions.copy(result, compiler.compile(expr.operands[-1])))
         return result
 
     @contextmanager
@@ -85,7 +89,7 @@ class RepetitionCompiler(NamedTuple):
         if repetition not in units:
             with code.in_prologue():
                 units[repetition] = code.make_buffer()
-                code.emit("Unpack", units[repetition], repetition.start, repetition.row_width)
+                code.emit(instructions.unpack(units[repetition], repetition.start, repetition.row_width))
         with code.scan(units[repetition], unit := code.allocate_list(repetition.row_width)):
             yield unit
 
@@ -94,7 +98,11 @@ class RepetitionCompiler(NamedTuple):
         """Run the block for the first unit whose key matches."""
         code = self.compiler.code
         with code.skippable() as end:
-            code.emit("JumpIf", "NotTrue", self._find(keys, unit := code.allocate_list(keys.repetition.row_width)), end)
+            code.emit(
+                instructions.jump_if(
+                    "NotTrue", self._find(keys, unit := code.allocate_list(keys.repetition.row_width)), end
+                )
+            )
             yield unit
 
     def _dispatch(self, repetition: Repetition, unit: list[Register]) -> Iterator[int]:
@@ -105,14 +113,20 @@ class RepetitionCompiler(NamedTuple):
         with code.skippable() as end:
             for number, indexes in enumerate(repetition.forms):
                 with code.skippable() as next_form:
-                    is_other = code.compute("Compare", "<>", unit[0], code.add_constant(number)) if number else unit[0]
-                    code.emit("JumpIf", "True", is_other, next_form)
+                    is_other = (
+                        code.compute(instructions.compare, "<>", unit[0], code.add_constant(number))
+                        if number
+                        else unit[0]
+                    )
+                    code.emit(instructions.jump_if("True", is_other, next_form))
                     self.state.literals = dict(zip(indexes, unit[1:], strict=False))
                     yield number
-                    code.emit("Jump", end)
+                    code.emit(instructions.jump(end))
         compiler.is_repeated, self.state.literals = was_repeated, {}
 
-    def _evaluate(self, repetition: Repetition, columns: list[tuple[Expr, ...]], *, with_unit: bool = False) -> Buffer:
+    def _evaluate(
+        self, repetition: Repetition, columns: list[tuple[Expr, ...]], *, with_unit: bool = False
+    ) -> BufferId:
         """Return a buffer with a row for each unit: the values that `columns` have for its form, and maybe the unit.
 
         This is a part of the prologue, because MySQL reports an invalid literal even if no row is compared with it.
@@ -123,7 +137,7 @@ class RepetitionCompiler(NamedTuple):
             with self._scan(repetition) as unit:
                 for number in self._dispatch(repetition, unit):
                     values = [self.compiler.compile(one[number]) for one in columns]
-                    code.emit("Append", buffer, values + unit if with_unit else values)
+                    code.emit(instructions.append(buffer, values + unit if with_unit else values))
         return buffer
 
     def _find(self, keys: RepeatedKeys, unit: list[Register]) -> Register:
@@ -131,7 +145,7 @@ class RepetitionCompiler(NamedTuple):
             columns = [tuple(_to_key(value, part.collation) for value in part.values) for part in keys.parts]
             self.state.keys[keys] = self._evaluate(keys.repetition, columns, with_unit=bool(unit))
         subjects = [self.compiler.compile(_to_key(part.subject, part.collation)) for part in keys.parts]
-        return self.compiler.code.compute("Find", self.state.keys[keys], subjects, unit)
+        return self.compiler.code.compute(instructions.find, self.state.keys[keys], subjects, unit)
 
 
 def _to_key(value: Expr, collation: str | None) -> Expr:

@@ -6,8 +6,11 @@ from collections.abc import Iterable
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import Table
+from aurora_mysql.core.programs import instructions
+from aurora_mysql.core.programs import searches as native
+from aurora_mysql.core.programs.operands import Register
 from aurora_mysql.sql.bound_tree.tree import TableSource
-from aurora_mysql.sql.lower.rows.assembler import Assembler, Data, Register
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.expressions import ExpressionCompiler
 from aurora_mysql.sql.lower.rows.program import SuppliedSearch, TableUse
 from aurora_mysql.sql.plan.covering import Covering
@@ -16,13 +19,11 @@ from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.plan.restrictions import Restriction
 from aurora_mysql.sql.plan.searches import InvertedScan, Range, Search
 
-#: A counter to which a cursor may add its first rows instead of returning them, and how many, unless all.
-Counted = tuple[Register, Register | None]
 
-
-def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, is_sorted: bool) -> Data:
+def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, is_sorted: bool) -> list[native.KeyPart]:
     """Describe columns of a key, which has the sort keys of strings if it `is_sorted`, or else their equality keys."""
-    kinds, parts = describe_indexes(table).layout.kinds, []
+    kinds = describe_indexes(table).layout.kinds
+    parts: list[native.KeyPart] = []
     for position in positions:
         name = table.columns[position].type.collation
         collation = code.add_collation(name) if name and needs_collation_key(table.columns[position]) else None
@@ -33,7 +34,9 @@ def describe_parts(code: Assembler, table: Table, positions: Iterable[int], *, i
     return parts
 
 
-def describe_index(code: Assembler, table: Table, number: int, positions: tuple[int, ...], *, is_sorted: bool) -> Data:
+def describe_index(
+    code: Assembler, table: Table, number: int, positions: tuple[int, ...], *, is_sorted: bool
+) -> native.Index:
     """Describe the leading columns of a stored index."""
     return {
         "table": table.id,
@@ -43,41 +46,46 @@ def describe_index(code: Assembler, table: Table, number: int, positions: tuple[
     }
 
 
-def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> Data:
+def _compile_choices(compiler: ExpressionCompiler, restriction: Restriction) -> native.Choices:
     code = compiler.code
     if restriction.repeated is not None:
         keys, number = restriction.repeated
-        return {"Column": (compiler.repetitions.list_values(keys), number)}
+        return {"Column": native.BufferColumn(compiler.repetitions.list_values(keys), number)}
     if restriction.list_index is not None:
         return {"Buffer": compiler.load_list(restriction.list_index)}
     if restriction.query is not None:
         buffer = code.make_buffer()
-        compiler.emit_query(restriction.query, lambda compile_row: code.emit("Append", buffer, compile_row()))
+        compiler.emit_query(
+            restriction.query, lambda compile_row: code.emit(instructions.append(buffer, compile_row()))
+        )
         return {"Buffer": buffer}
     values = compiler.compile_all(restriction.values)
     return {"NullSafe": values[0]} if restriction.role == "null_safe" else {"Values": values}
 
 
-def _compile_range(compiler: ExpressionCompiler, searched: Range) -> Data:
+def _compile_range(compiler: ExpressionCompiler, searched: Range) -> native.Range:
     skips_nulls = searched.low is not None and not searched.low.values
-    bounds = {"low": None if skips_nulls else searched.low, "high": searched.high}
-    return {
-        "prefix": [_compile_choices(compiler, one) for one in searched.prefix],
-        **{name: [compiler.compile(one.values[0]), one.is_included] for name, one in bounds.items() if one},
-        "skips_nulls": skips_nulls,
-        "is_inequality": any([one.is_inequality for one in searched.restrictions]),
-        "starts_with": searched.starts_with and compiler.compile(searched.starts_with.values[0]),
-    }
+    described: native.Range = {"prefix": [_compile_choices(compiler, one) for one in searched.prefix]}
+    if searched.low is not None and not skips_nulls:
+        described["low"] = compiler.compile(searched.low.values[0]), searched.low.is_included
+    if searched.high is not None:
+        described["high"] = compiler.compile(searched.high.values[0]), searched.high.is_included
+    described["skips_nulls"] = skips_nulls
+    described["is_inequality"] = any([one.is_inequality for one in searched.restrictions])
+    described["starts_with"] = compiler.compile(searched.starts_with.values[0]) if searched.starts_with else None
+    return described
 
 
-def _compile_scan(compiler: ExpressionCompiler, table: Table, index: TableIndex, ranges: Iterable[Range]) -> Data:
+def _compile_scan(
+    compiler: ExpressionCompiler, table: Table, index: TableIndex, ranges: Iterable[Range]
+) -> native.IndexScan:
     return {
         "index": describe_index(compiler.code, table, index.number, index.positions, is_sorted=index.number > 0),
         "ranges": [_compile_range(compiler, one) for one in ranges],
     }
 
 
-def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: InvertedScan) -> Data:
+def _compile_inverted(compiler: ExpressionCompiler, table: Table, scan: InvertedScan) -> native.InvertedScan:
     assert scan.terms.lookup is not None
     value, *guard = compiler.compile_all(scan.terms.values)
     return {
@@ -100,36 +108,38 @@ def is_key_lookup(search: Search) -> bool:
 
 def compile_search(
     compiler: ExpressionCompiler, source: TableSource, search: Search, wanted: Register | None, width: int
-) -> Data:
+) -> native.Search:
     """Emit the instructions for the searched values, and return the operand of `Seek`. `width` columns are read."""
     code, is_fetched = compiler.code, is_key_lookup(search)
     scans = [_compile_scan(compiler, search.table, *scan) for scan in search.scans]
     inverted = [_compile_inverted(compiler, search.table, scan) for scan in search.inverted]
     is_scanned = not search.is_restricted and wanted is None and search.needed == "All"
     code.use_table(TableUse(search.table, is_scanned, is_fetched, bool(inverted)))
-    described = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
+    described: native.Search = {"scans": scans, "inverted": inverted, "backwards": search.backwards, "wanted": wanted}
     if search.tie_parts:
         described["tie_parts"] = search.tie_parts
     if compiler.locks is not None:
         supplied = SuppliedSearch(search, width, is_fetched, source.reads_view)
-        return {**described, "locking": _describe_locking(compiler, compiler.locks[source], supplied, scans[0])}
-    if is_fetched:
+        described["locking"] = _describe_locking(compiler, compiler.locks[source], supplied, scans[0])
+    elif is_fetched:
         key = [choices["Values"][0] for choices in scans[0]["ranges"][0]["prefix"]]
-        return {**described, "fetch": [code.add_call(search.table), key]}
+        described["fetch"] = code.add_call(search.table), key
     return described
 
 
-def describe_reading(search: Search, scan: Data, covering: Covering | None, counted: Counted | None) -> Data:
+def describe_reading(
+    search: Search, scan: native.IndexScan, covering: Covering | None, counted: native.Counted | None
+) -> native.Reading:
     """Return what the cursor may leave out of the compiled `scan` of a search."""
-    columns: list[Data] = ["Unused"] * (1 + max(covering or (), default=-1))
+    columns: list[native.ColumnSource] = ["Unused"] * (1 + max(covering or (), default=-1))
     run_parts = search.run_parts
     for position, origin in (covering or {}).items():
         part = search.index.positions.index(position)
         if origin == "Key":
-            columns[position] = {origin: {"part": part, "scale": search.table.columns[position].type.scale or 0}}
+            columns[position] = {"Key": {"part": part, "scale": search.table.columns[position].type.scale or 0}}
         elif origin == "Searched":
             choices = scan["ranges"][0]["prefix"][part]
-            columns[position] = {origin: choices["Values"][0] if "Values" in choices else choices["NullSafe"]}
+            columns[position] = {"Searched": choices["Values"][0] if "Values" in choices else choices["NullSafe"]}
         else:
             columns[position], run_parts = origin, max(run_parts, part + 1)
     return {
@@ -140,9 +150,12 @@ def describe_reading(search: Search, scan: Data, covering: Covering | None, coun
     }
 
 
-def _describe_locking(compiler: ExpressionCompiler, lock: Lock, supplied: SuppliedSearch, first_scan: Data) -> Data:
+def _describe_locking(
+    compiler: ExpressionCompiler, lock: Lock, supplied: SuppliedSearch, first_scan: native.IndexScan
+) -> native.Locking:
     code, search, table = compiler.code, supplied.search, supplied.search.table
-    code.is_locking, ordered, gaps = True, describe_indexes(table).ordered[0], None
+    code.is_locking, ordered = True, describe_indexes(table).ordered[0]
+    gaps: native.IndexScan | None = None
     if search.index.number == 0 and ordered.number != 0:
         gaps = {**first_scan, "index": describe_index(code, table, ordered.number, ordered.positions, is_sorted=True)}
     is_scan = search.index.is_primary and not search.has_unique_keys

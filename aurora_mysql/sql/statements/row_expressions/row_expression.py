@@ -14,6 +14,7 @@ from sqlglot import exp
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import writes
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.errors import MySQLError
@@ -26,7 +27,6 @@ from aurora_mysql.sql.context.plan import PlanContext, make_runtime_context
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.functions.column_coercion import of_column
 from aurora_mysql.sql.functions.scalar.information import store_insert_id, with_defaults
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.bare_calls import is_bare_call
 from aurora_mysql.sql.parse.fingerprint import make_variant_key
 from aurora_mysql.sql.parse.parser import substitute_literals
@@ -41,7 +41,7 @@ from aurora_mysql.sql.statements.select.planner import plan_select
 #: An expression keeps its programs for this many combinations of the literals that a program depends on.
 _MAX_VARIANTS = 16
 #: Describes a value that the row writer always asks for.
-PYTHON_ONLY: Data = {"program": None, "literals": (), "columns": (), "is_json": False}
+PYTHON_ONLY: writes.Expr = {"program": None, "literals": (), "columns": (), "is_json": False}
 
 
 class RowExpression:
@@ -102,7 +102,7 @@ class RowExpression:
 
     def describe(
         self, programs: list[_native.Program], execution: tuple[Sequence[Value], SessionContext] | None = None
-    ) -> Data:
+    ) -> writes.Expr:
         """Return the row writer's `Expr`, and add its program to `programs`.
 
         A program that depends on the statement's literals is used only for those of one `execution`.
@@ -113,8 +113,12 @@ class RowExpression:
         if compiled is None:
             return {**PYTHON_ONLY, "columns": self.reads}
         programs.append(compiled.program.native)
-        inputs = {"literals": compiled.literals, "columns": compiled.positions}
-        return {"program": len(programs) - 1, **inputs, "is_json": compiled.is_json}
+        return {
+            "program": len(programs) - 1,
+            "literals": compiled.literals,
+            "columns": compiled.positions,
+            "is_json": compiled.is_json,
+        }
 
     @cached_property
     def reads(self) -> tuple[int, ...]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import has_old_keys, key_collation, needs_collation_key, quote
 from aurora_mysql.catalog.model import HIDDEN_KEY, UNIQUE_MULTI_VALUED, ColumnType, ForeignKey, Index, Table
@@ -13,6 +12,7 @@ from aurora_mysql.catalog.values.converters import INTEGER_RANGES, TEXT_BYTES
 from aurora_mysql.catalog.values.multi_valued import describe_element_type, is_multi_valued
 from aurora_mysql.catalog.values.wide_decimal import is_wide
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import writes
 from aurora_mysql.engine.auto_increment import max_auto_increment
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.ordering import MAX_BYTES
@@ -23,13 +23,14 @@ from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
-from aurora_mysql.sql.lower.rows.assembler import Assembler, Data
+from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.searches import describe_index, describe_parts
 from aurora_mysql.sql.plan.indexes import describe_indexes
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.foreign_keys import list_children
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter
 
-_ACTIONS = {"CASCADE": "Cascade", "SET NULL": "SetNull"}
+_ACTIONS: dict[str, writes.ReferentialAction] = {"CASCADE": "Cascade", "SET NULL": "SetNull"}
 _BINARY_TYPES = ("binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob")
 _CHARACTER_TYPES = ("char", "varchar", "tinytext", "text", "mediumtext", "longtext")
 
@@ -57,8 +58,10 @@ class TableDescription:
         initial = [writer.get_initial_value(column, ctx.settings) for column in writer.columns]
         self.children = () if table.temporary else list_children(catalog, ctx, table)
         indexed = {name.lower() for index in table.indexes for name in index.columns}
-        auto = None if writer.auto is None else [writer.auto_position, max_auto_increment(writer.auto)]
-        definition = {
+        auto = None
+        if writer.auto is not None and writer.auto_position is not None:
+            auto = writer.auto_position, max_auto_increment(writer.auto)
+        definition: writes.Definition = {
             "identity": self._describe_identity(table),
             "columns": [
                 {
@@ -93,20 +96,20 @@ class TableDescription:
         """Return a new native description. Each foreign key gets its own, so that they form no reference cycle."""
         return _native.TableDescription(*self._arguments)
 
-    def _describe_identity(self, table: Table) -> Data:
+    def _describe_identity(self, table: Table) -> writes.Identity:
         self._related[table.id] = table
         return {"id": table.id, "key": self._describe_key(table, table.key_columns)}
 
-    def _describe_key(self, table: Table, names: Sequence[str], index: Index | None = None) -> Data:
+    def _describe_key(self, table: Table, names: Sequence[str], index: Index | None = None) -> writes.Key:
         positions, call = _find_positions(table, names), None
         has_prefixes = index is not None and any(part.length is not None for part in index.parts)
         if has_prefixes or not _has_native_keys(table, positions):
             call, normalize = len(self.normalizers), make_normalizer(table, names)
-            cut: Callable[[Row], Sequence[Any]] = tuple if index is None else index.truncate_to_prefixes
+            cut: Callable[[Row], Sequence[Value]] = tuple if index is None else index.truncate_to_prefixes
             self.normalizers.append(lambda values: normalize(cut(values)))
         return {"parts": describe_parts(self._code, table, positions, is_sorted=False), "call": call}
 
-    def _describe_lookup(self, lookup: Lookup, *, is_native: bool) -> Data:
+    def _describe_lookup(self, lookup: Lookup, *, is_native: bool) -> writes.Lookup:
         self.lookups.append(lookup)
         table, names = lookup.search.table, lookup.search.columns
         indexes, positions, index = describe_indexes(table), _find_positions(table, names), None
@@ -122,7 +125,7 @@ class TableDescription:
                 index = describe_index(self._code, table, ordered[0], positions, is_sorted=True)
         return {"index": index, "call": len(self.lookups) - 1}
 
-    def _describe_unique(self, index: Index) -> Data:
+    def _describe_unique(self, index: Index) -> writes.Unique:
         if index.kind == UNIQUE_MULTI_VALUED:
             return self._describe_unique_elements(index)
         table, is_primary = self._table, index is self._table.key_index
@@ -131,7 +134,7 @@ class TableDescription:
         lookup = self._describe_lookup(own, is_native=key["call"] is None and not is_primary)
         return {"name": None if is_primary else index.name, "key": key, "lookup": lookup, "is_multi_valued": False}
 
-    def _describe_unique_elements(self, index: Index) -> Data:
+    def _describe_unique_elements(self, index: Index) -> writes.Unique:
         """Describe a multi-valued index, whose array is the first column of its key."""
         table, layout = self._table, describe_indexes(self._table).layout
         number, by_name = layout.inverted[index.name], {part.column.lower(): part for part in index.parts}
@@ -140,10 +143,11 @@ class TableDescription:
         searched = 1 if any(part.length for part in index.parts) else len(layout.indexes[number])
         self.lookups.append(Lookup(RowSearch.of_unique(table, index), positions, is_batchable=False))
         stored = describe_index(self._code, table, number, positions[:searched], is_sorted=True)
-        key, lookup = self._describe_key(table, index.columns, index), {"index": stored, "call": len(self.lookups) - 1}
+        key = self._describe_key(table, index.columns, index)
+        lookup: writes.Lookup = {"index": stored, "call": len(self.lookups) - 1}
         return {"name": index.name, "key": key, "lookup": lookup, "is_multi_valued": True}
 
-    def _describe_parent(self, key: ForeignKey, parent: Table | None) -> Data:
+    def _describe_parent(self, key: ForeignKey, parent: Table | None) -> writes.ForeignKey:
         names, own = list(key.ref_columns), list(key.columns)
         is_primary = parent is not None and sorted(map(str.lower, names)) == sorted(map(str.lower, parent.key_columns))
         if parent is not None and is_primary:
@@ -154,7 +158,7 @@ class TableDescription:
             return {**missing, "other": None}
         return self._describe_link(key, (parent, names), (self._table, own), is_parent=True, is_primary=is_primary)
 
-    def _describe_child(self, child: Table, key: ForeignKey) -> Data:
+    def _describe_child(self, child: Table, key: ForeignKey) -> writes.ForeignKey:
         return self._describe_link(key, (self._table, key.ref_columns), (child, key.columns), is_parent=False)
 
     def _describe_link(
@@ -165,7 +169,7 @@ class TableDescription:
         *,
         is_parent: bool,
         is_primary: bool = False,
-    ) -> Data:
+    ) -> writes.ForeignKey:
         """Describe a foreign key whose other table is the parent or the child."""
         own, other = (child, parent) if is_parent else (parent, child)
         types = [[table.columns[at].type for at in _find_positions(table, names)] for table, names in (parent, child)]
@@ -180,6 +184,9 @@ class TableDescription:
         )
         search = RowSearch.of_key(parent[0]) if is_primary else RowSearch.of_link(*other, *parent)
         lookup = Lookup(search, _find_positions(*own), is_batchable, finds_children=not is_parent)
+        after_deletion, after_update = [
+            self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
+        ]
         return {
             "name": key.name,
             "other": self._describe_identity(other[0]),
@@ -192,9 +199,7 @@ class TableDescription:
             "on_update": _ACTIONS.get(key.on_update, "Restrict"),
             "has_other_types": types[0] != types[1],
             "locks_only_key": self._postpones,
-            "postpones": [
-                self._postpones and (is_parent or one == "NO ACTION") for one in (key.on_delete, key.on_update)
-            ],
+            "postpones": (after_deletion, after_update),
         }
 
 
@@ -227,27 +232,29 @@ async def find_by_element(tx: Transaction, table: Table, position: int, values: 
     return (await run_query(tx, sql, values[:1], tables=[table], latest=True)).rows
 
 
-def describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
+def describe_storage(declared: ColumnType, settings: SessionSettings) -> writes.Storage:
     """Return the `Storage` with which the core converts the usual values of a column."""
     name, scale = declared.name, declared.scale or 0
     length = TEXT_BYTES.get(name, 1 if declared.length is None else declared.length)
-    storage: Data = "Other"
+    storage: writes.Storage = "Other"
     if (name, declared.unsigned) in INTEGER_RANGES:
-        storage = {"Int": dict(zip(("min", "max"), INTEGER_RANGES[name, declared.unsigned], strict=True))}
+        least, greatest = INTEGER_RANGES[name, declared.unsigned]
+        storage = {"Int": {"min": least, "max": greatest}}
     elif name == "decimal":
         storage = {"Decimal": {"precision": declared.length or 10, "scale": scale, "is_unsigned": declared.unsigned}}
     elif name in ("double", "float") and declared.scale is None and not declared.unsigned:
-        storage = name.title()
+        storage = "Double" if name == "double" else "Float"
     elif name in _CHARACTER_TYPES and (max_byte := MAX_BYTES.get(declared.charset or "")):
-        limits = {"max_length": length, "counts_chars": name not in TEXT_BYTES, "max_byte": max_byte}
-        storage = {"Text": {**limits, "trims": name == "char"}}
+        counts_chars, trims = name not in TEXT_BYTES, name == "char"
+        storage = {"Text": {"max_length": length, "counts_chars": counts_chars, "max_byte": max_byte, "trims": trims}}
     elif name in _BINARY_TYPES:
         storage = {"Bytes": {"min_length": length if name == "binary" else 0, "max_length": length}}
     elif name == "year":
         storage = {"Int": {"min": 1901, "max": 2155}}
     elif name in ("enum", "set"):
         # A member may have bytes that are not UTF-8.
-        storage = {name.title(): [one for one in declared.values if one.encode(errors="replace").decode() == one]}
+        members = [one for one in declared.values if one.encode(errors="replace").decode() == one]
+        storage = {"Enum": members} if name == "enum" else {"Set": members}
     elif name == "time":
         storage = {"Time": scale}
     elif name == "bit":
@@ -257,7 +264,7 @@ def describe_storage(declared: ColumnType, settings: SessionSettings) -> Data:
     elif name in ("point", "geometry"):
         storage = {"Point": declared.srid}
     elif name in ("date", "json"):
-        storage = name.title()
+        storage = "Date" if name == "date" else "Json"
     elif name in ("datetime", "timestamp"):
         rounds = not settings.date_rules.truncates_fractions
         storage = {"DateTime": {"digits": scale, "rounds": rounds, "is_timestamp": name == "timestamp"}}

@@ -9,10 +9,10 @@ from functools import cached_property
 
 from aurora_mysql.catalog.model import Column
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import writes
 from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.bound_tree.tree import FunctionSite, Run
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_expressions.row_expression import PYTHON_ONLY, RowExpression
 from aurora_mysql.sql.statements.row_writer.description import TableDescription
@@ -93,11 +93,11 @@ class WritePlan:
     def functions(self) -> list[FunctionSite]:
         return [site for expression in self.list_expressions() for site in expression.functions]
 
-    def _merge_choices(self, rows: list[list[Data]]) -> list[list[Data]]:
+    def _merge_choices(self, rows: list[list[writes.Assignment]]) -> list[list[writes.Assignment]]:
         if self.choices_start is None:
             return rows
         columns = enumerate(zip(*rows, strict=True), self.choices_start)
-        return [[{**options[0], "source": {"OneOf": (at, options)}} for at, options in columns]]
+        return [[{**options[0], "source": {"OneOf": writes.Alternatives(at, options)}} for at, options in columns]]
 
     def get_native(self, description: TableDescription, ctx: SessionContext) -> _native.WritePlan:
         """Return the plan for any literals. Python computes the values whose programs depend on the literals."""
@@ -111,7 +111,7 @@ class WritePlan:
         """Build the plan, with `params` for the literals that the programs of its expressions depend on."""
         programs, constants = list[_native.Program](), list[Value]()
 
-        def describe_source(one: Assignment) -> Data:
+        def describe_source(one: Assignment) -> writes.Source:
             source = one.source
             if one.sets_insert_id or callable(source):
                 return {"Computed": PYTHON_ONLY}
@@ -122,10 +122,10 @@ class WritePlan:
                 return {"Literal": min(source.literals)} if source.literals else {"Constant": len(constants) - 1}
             return {"Computed": source.describe(programs, None if params is None else (params, ctx))}
 
-        calls = (
+        calls: Iterator[writes.Assignment] = (
             {"position": one.position, "source": describe_source(one), "call": at} for at, one in enumerate(self.calls)
         )
-        rules = {
+        rules: writes.Rules = {
             "assignments": None if self.assignments is None else [next(calls) for _ in self.assignments],
             "given": [next(calls) for _ in self.targets],
             "new_rows": self._merge_choices([[next(calls) for _ in row] for row in self.new_rows]),

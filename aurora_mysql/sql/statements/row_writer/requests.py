@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from functools import partial
-from typing import Any, Literal, NoReturn
+from typing import NoReturn, assert_never
 
 from aurora_mysql.catalog.model import UNIQUE_MULTI_VALUED, Table
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs.writes import Operation, Request
 from aurora_mysql.core.types import LockMode, WriteCounts, WriterOptions
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.rowstore.page_waits import fetch_pages
@@ -41,15 +42,11 @@ from aurora_mysql.sql.statements.row_writer.plan import WritePlan
 from aurora_mysql.sql.statements.row_writer.table_writer import TableWriter, is_ignorable
 
 #: Stands for the keyword DEFAULT in an input row.
-DEFAULT: Any = object()
+DEFAULT: Value = object()
 
-#: `core/native/src/write/operation.rs` describes them.
-Operation = Literal[
-    "insert", "insert_values", "update", "delete", "build", "add", "replace", "overwrite", "remove", "cascade",
-    "require_parents", "claim",
-]  # fmt: skip
 Rows = Sequence[Row]
 Inputs = Sequence[Sequence[Value]] | LiteralRows
+_Handler = Callable[..., Awaitable[Rows | _native.TableDescription | None]]
 #: From this many input rows or lookups on, a statement waits for the row store instead of looking rows up in DuckDB.
 MANY_ROWS = 500
 
@@ -57,6 +54,11 @@ MANY_ROWS = 500
 _VALUES_PER_OPERATION = 10_000
 #: An execution keeps the programs of this many values of VALUES.
 _MAX_KEPT_VALUES = 100
+_PREDICTIONS: dict[Operation, Operation] = {
+    "insert": "predict_insert",
+    "insert_values": "predict_insert_values",
+    "update": "predict_update",
+}
 _EPOCH, _MICROSECOND = dt.datetime.fromtimestamp(0, dt.UTC), dt.timedelta(microseconds=1)
 
 
@@ -158,7 +160,7 @@ class RowWriter:
             self._children.clear()
         return results
 
-    async def _run_part(self, native: _native.RowWriter, operation: str, part: Inputs) -> list[Row]:
+    async def _run_part(self, native: _native.RowWriter, operation: Operation, part: Inputs) -> list[Row]:
         step = native.start(operation, part.encode() if isinstance(part, LiteralRows) else part)
         while True:
             if self._time_slice.is_over():
@@ -168,11 +170,11 @@ class RowWriter:
             step = await self._answer(native, *step)
 
     async def _answer(
-        self, native: _native.RowWriter, name: str, table_id: int | None, arguments: Sequence[Any]
-    ) -> Any:
+        self, native: _native.RowWriter, name: Request, table_id: int | None, arguments: Sequence[Value]
+    ) -> _native._WriterStep:
         writer = self.writer if table_id is None else self.writer.get_child(table_id, self.ctx)
         try:
-            answer = await getattr(self, "_on_" + name)(writer, *arguments)
+            answer = await self._get_handler(name)(writer, *arguments)
         except MySQLError as error:
             if not self.plan.ignore or not is_ignorable(error):
                 raise
@@ -181,6 +183,81 @@ class RowWriter:
         if self._links is not None and name in ("fire", "store"):
             self._links.refresh(native, self.ctx)
         return native.answer(answer)
+
+    def _get_handler(self, name: Request) -> _Handler:
+        match name:
+            case "open":
+                return self._on_open
+            case "describe":
+                return self._on_describe
+            case "wait":
+                return self._on_wait
+            case "pause":
+                return self._on_pause
+            case "fetch_pages":
+                return self._on_fetch_pages
+            case "spill":
+                return self._on_spill
+            case "fire":
+                return self._on_fire
+            case "normalize":
+                return self._on_normalize
+            case "predict_stored":
+                return self._on_predict_stored
+            case "find":
+                return self._on_find
+            case "find_by_key":
+                return self._on_find_by_key
+            case "find_children":
+                return self._on_find_children
+            case "read_children":
+                return self._on_read_children
+            case "wants_children":
+                return self._on_wants_children
+            case "require_single_row":
+                return self._on_require_single_row
+            case "has_stale_view":
+                return self._on_has_stale_view
+            case "store":
+                return self._on_store
+            case "store_default":
+                return self._on_store_default
+            case "store_generated":
+                return self._on_store_generated
+            case "store_id":
+                return self._on_store_id
+            case "store_cascaded":
+                return self._on_store_cascaded
+            case "replace_null":
+                return self._on_replace_null
+            case "enforce_not_null":
+                return self._on_enforce_not_null
+            case "reserve_ids":
+                return self._on_reserve_ids
+            case "report_huge_id":
+                return self._on_report_huge_id
+            case "advance_counter":
+                return self._on_advance_counter
+            case "generate_hidden_keys":
+                return self._on_generate_hidden_keys
+            case "check":
+                return self._on_check
+            case "refuse_duplicate":
+                return self._on_refuse_duplicate
+            case "refuse_cascaded_duplicate":
+                return self._on_refuse_cascaded_duplicate
+            case "postpone_orphan":
+                return self._on_postpone_orphan
+            case "postpone_referenced":
+                return self._on_postpone_referenced
+            case "refuse_orphan":
+                return self._on_refuse_orphan
+            case "refuse_referenced":
+                return self._on_refuse_referenced
+            case "refuse_outside_view":
+                return self._on_refuse_outside_view
+            case _:
+                assert_never(name)
 
     # -- tables and waits ---------------------------------------------------------------------------------------------
 
@@ -239,8 +316,8 @@ class RowWriter:
         old_at = {"update": start, "delete": start, "cascade": 0, "replace": 0, "overwrite": 0}.get(operation)
         new_at = {"add": 0, "require_parents": 0, "claim": 2, "replace": width, "overwrite": width}.get(operation)
         old, new = await self._slice_rows(inputs, old_at), await self._slice_rows(inputs, new_at)
-        for part in _split(inputs) if operation in ("insert", "insert_values", "update") else ():
-            joined = await self._run_part(self.native.fork(), "predict_" + operation, part)
+        for part in _split(inputs) if operation in _PREDICTIONS else ():
+            joined = await self._run_part(self.native.fork(), _PREDICTIONS[operation], part)
             new += [rows[at : at + width] for rows in joined for at in range(0, len(rows), width)]
         return old, new
 
@@ -380,6 +457,12 @@ class RowWriter:
         return [writer.enforce_not_null(row, self.ctx, lenient=self._is_lenient)]
 
     # -- counters -----------------------------------------------------------------------------------------------------
+
+    async def _on_reserve_ids(self, writer: TableWriter, count: int) -> Rows:
+        raise RuntimeError("only a RowInserter generates ids")
+
+    async def _on_report_huge_id(self, _: TableWriter, value: float) -> None:
+        raise RuntimeError("only a RowInserter checks ids")
 
     async def _on_advance_counter(self, writer: TableWriter, stored: int) -> None:
         offset: int = self.ctx.variables.get("auto_increment_offset", 1)

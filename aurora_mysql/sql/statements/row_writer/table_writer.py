@@ -15,6 +15,7 @@ from aurora_mysql.catalog.values.converters import Converter, converter, render_
 from aurora_mysql.catalog.values.implicit_default import implicit_default, replace_null
 from aurora_mysql.catalog.values.zero_date import ANY_DATE, ZeroDate
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs import writes
 from aurora_mysql.engine.keys import Key, make_normalizer
 from aurora_mysql.engine.rows.irregular_values import Irregular
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -25,7 +26,6 @@ from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.settings import SessionSettings
 from aurora_mysql.sql.context.statement_values import statement_time, to_session_time
 from aurora_mysql.sql.functions.column_coercion import for_column
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.parse.ddl.stored_expressions import is_current_timestamp
 from aurora_mysql.sql.parse.trees import Node
 from aurora_mysql.sql.result import Value
@@ -132,7 +132,9 @@ class TableWriter:
         has_value = column.auto_increment or not (column.nullable or column.type.name in GEOMETRY_TYPES)
         return implicit_default(column) if has_value and column.generated is None else None, is_exact
 
-    def describe_default(self, column: Column, is_initial: bool, programs: list[_native.Program]) -> Data:
+    def describe_default(
+        self, column: Column, is_initial: bool, programs: list[_native.Program]
+    ) -> writes.DefaultValue:
         """Return the row writer's `DefaultValue`."""
         if is_initial or self.is_required(column):
             return "Initial" if is_initial else "Missing"

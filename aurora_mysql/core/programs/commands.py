@@ -1,0 +1,34 @@
+"""The commands that a native MySQL session runs. `core/native/src/session/command.rs` explains the fields."""
+
+from typing import Literal, TypedDict
+
+#: The kind of a value in the core.
+Kind = Literal["int", "unsigned", "float", "text", "bytes", "decimal", "date", "datetime", "time"]
+
+
+class Output(TypedDict):
+    #: The `ResultColumn.value_format` of each column.
+    columns: list[tuple[int, int, int, int]]
+    text_results: list[int]
+    is_binary: bool
+
+
+class _ProcedureCall(TypedDict):
+    arguments: list[tuple[int, bool]]
+    is_binary: bool
+    merges_commits: bool
+
+
+class _DescribedAction(TypedDict, total=False):
+    Select: Output
+    Call: _ProcedureCall
+
+
+Action = Literal["Insert", "Update", "Delete", "Fetch"] | _DescribedAction
+
+
+class Description(TypedDict):
+    literals: list[Kind | None]
+    max_byte: int
+    warnings: int
+    action: Action
