@@ -13,18 +13,20 @@ from typing import Any
 
 import duckdb
 
+from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, StalePlanError, mysql_error
-from aurora_mysql.sql.access.privileges import INTERNAL_USER
+from aurora_mysql.sql.access.privileges import INTERNAL_USER, has_privilege
+from aurora_mysql.sql.access.server_modes import ServerModes
 from aurora_mysql.sql.context.interruption import is_transaction_outcome
 from aurora_mysql.sql.context.plan import make_runtime_context
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import RowFunction, SessionContext
 from aurora_mysql.sql.context.statistics.statement_stats import counter_of
-from aurora_mysql.sql.executor import prepared_plans, sql_prepare
+from aurora_mysql.sql.executor import prepared_plans, session_lifecycle, sql_prepare
 from aurora_mysql.sql.executor.autocommit import run_nested_plan, run_plan, writes_stored_tables
 from aurora_mysql.sql.executor.caches.text_cache import (
     KnownStatement,
@@ -33,14 +35,14 @@ from aurora_mysql.sql.executor.caches.text_cache import (
 )
 from aurora_mysql.sql.executor.command_output import ResultFormat
 from aurora_mysql.sql.executor.hints import Hints, applying_hints, read_hints
+from aurora_mysql.sql.executor.login_cache import LoginCache
 from aurora_mysql.sql.executor.long_statements import is_worth_folding, try_read_sample
 from aurora_mysql.sql.executor.native_caches import NativeCaches
 from aurora_mysql.sql.executor.native_statements import NativeStatements
-from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS, TOKEN_THRESHOLD
+from aurora_mysql.sql.executor.planning import LONG_SQL_THRESHOLD, MAX_REPLANS, TOKEN_THRESHOLD, Planning
 from aurora_mysql.sql.executor.prepared_plans import bind_execution, record_source, use_database_of
 from aurora_mysql.sql.executor.programs.cache import ProgramCache
 from aurora_mysql.sql.executor.programs.call_entries import learn_call, learn_prepared_call
-from aurora_mysql.sql.executor.session_operations import SessionOperations
 from aurora_mysql.sql.executor.text_entries import ClientText, learn_text
 from aurora_mysql.sql.executor.time_limit import get_time_limit_ms, run_within
 from aurora_mysql.sql.executor.wide_retry import needs_wide_decimals, using_wide_decimals
@@ -53,9 +55,9 @@ from aurora_mysql.sql.parse.portability.window import FormWarning
 from aurora_mysql.sql.parse.statement_kinds import DYNAMIC_SQL, Trait, list_keywords
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.parse.tokens.lexer import syntax_error
-from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.parse.tokens.statement import Statement, split
 from aurora_mysql.sql.parse.trees import Node
-from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultSet, Value
+from aurora_mysql.sql.result import EncodedResult, Ok, Result, ResultColumn, ResultSet, Value
 from aurora_mysql.sql.routines.call import is_stored_call
 from aurora_mysql.sql.routines.invocation import call
 from aurora_mysql.sql.routines.variables import Variables
@@ -76,15 +78,58 @@ _MAX_CACHED_PARAMS = 2000
 _KEEP_WARNINGS = list_keywords(Trait.KEEPS_WARNINGS)
 
 
-class Executor(SessionOperations):
+class Executor:
     """Implements the session layer's ExecutorLike over one engine."""
 
     def __init__(self, services: InstanceServices) -> None:
-        super().__init__(services)
+        self.services, self.engine, self.planning = services, services.engine, Planning(services)
+        self._logins = LoginCache(self.engine)
+        ServerModes(services).start()
         services.run_inner = self
         self._text_cache = KnownStatements(self.planning.memory)
         self._native_caches = NativeCaches(services, self.planning, self._text_cache)
         self.programs = ProgramCache(services, self.planning)
+
+    # -- sessions -----------------------------------------------------------------------------------------------
+
+    def find_account(self, user: str, host: str) -> User | None:
+        return self._logins.find_account(user, host)
+
+    def native_share(self) -> float:
+        return self._logins.native_share()
+
+    async def change_database(self, ctx: SessionContext, name: str) -> None:
+        self._logins.change_database(ctx, name)
+
+    def begin_session(self, ctx: SessionContext) -> None:
+        session_lifecycle.begin_session(self.services, ctx)
+
+    async def reset_session(self, ctx: SessionContext) -> None:
+        await session_lifecycle.reset_session(self.services, ctx)
+
+    async def close_session(self, ctx: SessionContext) -> None:
+        await session_lifecycle.close_session(self.services, ctx)
+
+    def status_flags(self, ctx: SessionContext) -> int:
+        flags = verbs.settings_flags(ctx)
+        if ctx.transaction is not None:
+            flags |= verbs.transaction_flags(ctx.transaction)
+        return flags
+
+    def session_variable(self, ctx: SessionContext, name: str) -> Value:
+        return self.services.variables.get(name, ctx)
+
+    def get_max_connections(self) -> int:
+        return self.services.variables.max_connections
+
+    def is_administrator(self, user: User) -> bool:
+        return has_privilege(self.engine.catalog, frozenset(((user.user, user.host),)), "CONNECTION_ADMIN", "", "")
+
+    async def field_list(self, ctx: SessionContext, table: str, wildcard: str) -> Sequence[ResultColumn]:
+        quoted = table.replace("`", "``")
+        cached, _ = self.planning.plan(ctx, split(f"SELECT * FROM `{quoted}` LIMIT 0")[0])
+        self.planning.check_privileges(ctx, cached)
+        return cached.plan.columns or []
 
     # -- statements ---------------------------------------------------------------------------------------------
 

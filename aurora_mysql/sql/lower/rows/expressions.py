@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import datetime as dt
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -32,6 +31,8 @@ from aurora_mysql.sql.result import Value
 
 #: Emits the instructions that take one row of a query. It receives a function that compiles the row's values.
 Consumer = Callable[[Callable[[], list[Register]]], None]
+#: Emits a query for a consumer, which takes at most the given number of rows.
+QueryEmitter = Callable[["ExpressionCompiler", Query, Consumer, int | None], None]
 #: A longer list of constants is searched through a hash table.
 _MAX_COMPARED_ITEMS = 8
 _ORDERED = ("<", "<=", ">", ">=")
@@ -50,8 +51,8 @@ def _list_parameter(index: int, run: Run) -> list[tuple[Value]]:
     return [(value,) for value in run.params[index]]
 
 
-class ExpressionCompiler(ABC):
-    """Compiles the expressions of one program.
+class ExpressionCompiler:
+    """Compiles the expressions of one program. `queries.py` imports this module, so it passes in `emit_subquery`.
 
     Attributes:
         columns: the register of each column of the current rows.
@@ -64,8 +65,8 @@ class ExpressionCompiler(ABC):
         has_packed_lists: the register of a list parameter has its encoded values, so Python need not supply them.
     """
 
-    def __init__(self, assembler: Assembler, planner: AccessPlanner) -> None:
-        self.code, self.planner = assembler, planner
+    def __init__(self, assembler: Assembler, planner: AccessPlanner, emit_subquery: QueryEmitter) -> None:
+        self.code, self.planner, self._emit_subquery = assembler, planner, emit_subquery
         self.columns: dict[tuple[Source | tree.Block, int], Register] = {}
         self.known: dict[Expr, Register] = {}
         self.merged: dict[Source, Select] = {}
@@ -87,9 +88,9 @@ class ExpressionCompiler(ABC):
     def repetitions(self) -> RepetitionCompiler:
         return RepetitionCompiler(self, self._repetition_state)
 
-    @abstractmethod
     def emit_query(self, query: Query, consume: Consumer, *, wanted: int | None = None) -> None:
         """Emit a query whose consumer takes at most `wanted` rows."""
+        self._emit_subquery(self, query, consume, wanted)
 
     def compile(self, expr: Expr) -> Register:
         """Emit the instructions of an expression, and return the register that then has its value."""

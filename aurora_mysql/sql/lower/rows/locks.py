@@ -18,7 +18,7 @@ from aurora_mysql.sql.bound_tree.query_tree import DerivedSource, Select, list_s
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
 from aurora_mysql.sql.lower.rows.assembler import Assembler
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
-from aurora_mysql.sql.lower.rows.queries import QueryCompiler, compile_query
+from aurora_mysql.sql.lower.rows.queries import compile_query, make_compiler
 from aurora_mysql.sql.lower.rows.searches import compile_search
 from aurora_mysql.sql.plan.candidates import add_alternatives
 from aurora_mysql.sql.plan.dependencies import list_parts
@@ -96,7 +96,7 @@ class _RangeCompiler:
 
     def __init__(self, plan: LockPlan) -> None:
         self.code = Assembler(plan.parameter_count, plan.zone)
-        self._compiler = QueryCompiler(self.code, AccessPlanner())
+        self._compiler = make_compiler(self.code, AccessPlanner())
         self._compiler.locks, self._compiler.keeps_order = plan.locks, False
         self._done: set[TableSource] = set()
         self._failed: set[TableSource] = set()

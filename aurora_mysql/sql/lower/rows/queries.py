@@ -26,78 +26,95 @@ Fallbacks = Mapping[Expr, DuckDBCall]
 _Row = Callable[[], list[Register]]
 
 
-class QueryCompiler(ExpressionCompiler):
-    def emit_query(self, query: Query, consume: Consumer, *, wanted: int | None = None, is_top: bool = False) -> None:
-        # A query can be compiled again while its earlier registers are in use, as a CTE with two readers is.
-        outer = self.columns, self.known, self.merged
-        self.columns, self.known, self.merged = dict(self.columns), dict(self.known), dict(self.merged)
-        if isinstance(query, Select):
-            BlockCompiler(self, query, wanted).emit(consume, counts_found_rows=is_top)
-        elif isinstance(query, SetOperation):
-            self._emit_set_operation(query, consume)
-        elif isinstance(query, Recursion):
-            self._emit_recursion(query, consume)
-        else:
-            raise NeedsDuckDB
-        self.columns, self.known, self.merged = outer
+def make_compiler(code: Assembler, planner: AccessPlanner) -> ExpressionCompiler:
+    return ExpressionCompiler(code, planner, _emit_query)
 
-    def _count(
-        self, buffer: BufferId, source: CurrentRow, keys: Sequence[Expr], row: list[Register], step: int
-    ) -> Register:
-        """Return how often `buffer` has counted the key of a row, and add `step` to that."""
-        self.columns.update({(source, at): register for at, register in enumerate(row)})
-        return self.code.compute(instructions.count_key, buffer, self.compile_all(keys), step)
 
-    def _emit_set_operation(self, query: SetOperation, consume: Consumer) -> None:
-        code, is_union = self.code, query.operator == "union"
-        result, others = code.make_buffer(), code.make_buffer()
+def _emit_query(
+    compiler: ExpressionCompiler, query: Query, consume: Consumer, wanted: int | None = None, *, is_top: bool = False
+) -> None:
+    # A query can be compiled again while its earlier registers are in use, as a CTE with two readers is.
+    outer = compiler.columns, compiler.known, compiler.merged
+    compiler.columns, compiler.known, compiler.merged = (
+        dict(compiler.columns),
+        dict(compiler.known),
+        dict(compiler.merged),
+    )
+    if isinstance(query, Select):
+        BlockCompiler(compiler, query, wanted).emit(consume, counts_found_rows=is_top)
+    elif isinstance(query, SetOperation):
+        _emit_set_operation(compiler, query, consume)
+    elif isinstance(query, Recursion):
+        _emit_recursion(compiler, query, consume)
+    else:
+        raise NeedsDuckDB
+    compiler.columns, compiler.known, compiler.merged = outer
 
-        def count_other(compile_row: _Row) -> None:
-            self._count(others, query.row, query.keys, compile_row(), 1)
 
-        def add(compile_row: _Row) -> None:
-            row = compile_row()
-            with code.skippable() as end:
-                if query.is_distinct:
-                    code.emit(instructions.jump_if("True", self._count(result, query.row, query.keys, row, 1), end))
-                if not is_union:
-                    matches = self._count(others, query.row, query.keys, row, -1)
-                    code.emit(instructions.jump_if("True" if query.operator == "except" else "False", matches, end))
-                code.emit(instructions.append(result, row))
+def _count(
+    compiler: ExpressionCompiler,
+    buffer: BufferId,
+    source: CurrentRow,
+    keys: Sequence[Expr],
+    row: list[Register],
+    step: int,
+) -> Register:
+    """Return how often `buffer` has counted the key of a row, and add `step` to that."""
+    compiler.columns.update({(source, at): register for at, register in enumerate(row)})
+    return compiler.code.compute(instructions.count_key, buffer, compiler.compile_all(keys), step)
 
-        for branch in () if is_union else query.branches[1:]:
-            self.emit_query(branch, count_other)
-        for branch in query.branches if is_union else query.branches[:1]:
-            self.emit_query(branch, add)
-        registers = code.allocate_list(query.row.width)
-        with code.scan(result, registers):
-            consume(lambda: registers)
 
-    def _emit_recursion(self, query: Recursion, consume: Consumer) -> None:
-        code, queue = self.code, self.code.make_buffer()
-        depth, max_depth = code.make_variable(0), query.max_depth
+def _emit_set_operation(compiler: ExpressionCompiler, query: SetOperation, consume: Consumer) -> None:
+    code, is_union = compiler.code, query.operator == "union"
+    result, others = code.make_buffer(), code.make_buffer()
 
-        def refuse_depth(_: Run) -> None:
-            raise mysql_error(3636, max_depth + 1)
+    def count_other(compile_row: _Row) -> None:
+        _count(compiler, others, query.row, query.keys, compile_row(), 1)
 
-        def add(compile_row: _Row) -> None:
-            row = compile_row()
-            with code.skippable() as end:
-                if query.keys:
-                    code.emit(instructions.jump_if("True", self._count(queue, query.new_row, query.keys, row, 1), end))
-                code.emit(instructions.append(queue, [*row, depth]))
-                is_too_deep = code.compute(instructions.compare, ">=", depth, code.add_constant(max(max_depth, 1)))
-                code.emit(instructions.jump_if("NotTrue", is_too_deep, end))
-                self.request(PythonFunction(refuse_depth))
+    def add(compile_row: _Row) -> None:
+        row = compile_row()
+        with code.skippable() as end:
+            if query.is_distinct:
+                code.emit(instructions.jump_if("True", _count(compiler, result, query.row, query.keys, row, 1), end))
+            if not is_union:
+                matches = _count(compiler, others, query.row, query.keys, row, -1)
+                code.emit(instructions.jump_if("True" if query.operator == "except" else "False", matches, end))
+            code.emit(instructions.append(result, row))
 
-        self.emit_query(query.seed, add)
-        registers = code.allocate_list(query.row.width)
-        self.columns.update({(query.row, at): register for at, register in enumerate(registers)})
-        with code.scan(queue, [*registers, depth]):
-            consume(lambda: registers)
-            code.emit(instructions.increment(depth, 1))
-            for step in query.steps:
-                self.emit_query(step, add)
+    for branch in () if is_union else query.branches[1:]:
+        _emit_query(compiler, branch, count_other)
+    for branch in query.branches if is_union else query.branches[:1]:
+        _emit_query(compiler, branch, add)
+    registers = code.allocate_list(query.row.width)
+    with code.scan(result, registers):
+        consume(lambda: registers)
+
+
+def _emit_recursion(compiler: ExpressionCompiler, query: Recursion, consume: Consumer) -> None:
+    code, queue = compiler.code, compiler.code.make_buffer()
+    depth, max_depth = code.make_variable(0), query.max_depth
+
+    def refuse_depth(_: Run) -> None:
+        raise mysql_error(3636, max_depth + 1)
+
+    def add(compile_row: _Row) -> None:
+        row = compile_row()
+        with code.skippable() as end:
+            if query.keys:
+                code.emit(instructions.jump_if("True", _count(compiler, queue, query.new_row, query.keys, row, 1), end))
+            code.emit(instructions.append(queue, [*row, depth]))
+            is_too_deep = code.compute(instructions.compare, ">=", depth, code.add_constant(max(max_depth, 1)))
+            code.emit(instructions.jump_if("NotTrue", is_too_deep, end))
+            compiler.request(PythonFunction(refuse_depth))
+
+    _emit_query(compiler, query.seed, add)
+    registers = code.allocate_list(query.row.width)
+    compiler.columns.update({(query.row, at): register for at, register in enumerate(registers)})
+    with code.scan(queue, [*registers, depth]):
+        consume(lambda: registers)
+        code.emit(instructions.increment(depth, 1))
+        for step in query.steps:
+            _emit_query(compiler, step, add)
 
 
 def compile_query(
@@ -112,7 +129,7 @@ def compile_query(
 ) -> RowProgram:
     """Return the program of a statement's query. Raises NeedsDuckDB."""
     code = Assembler(parameter_count, zone)
-    compiler = QueryCompiler(code, planner)
+    compiler = make_compiler(code, planner)
     compiler.fallbacks, compiler.locks, compiler.has_packed_lists = fallbacks or {}, locks, has_packed_lists
     try:
         compiler.emit_query(
@@ -153,7 +170,7 @@ def compile_function(
 ) -> RowProgram:
     """Return a program that computes `value` from some literals and columns, in this order. Raises NeedsDuckDB."""
     code = Assembler(len(literals) + len(columns), zone)
-    compiler = QueryCompiler(code, planner)
+    compiler = make_compiler(code, planner)
     compiler.fallbacks = fallbacks or {}
     compiler.parameters = {index: register for register, index in enumerate(literals)}
     compiler.columns = {column: register for register, column in enumerate(columns, len(literals))}
