@@ -1,4 +1,4 @@
-"""The commands that a native MySQL session runs. `core/native/src/session/command.rs` explains the fields."""
+"""The commands that a native MySQL session runs. `core/native/src/command/mysql.rs` explains the fields."""
 
 from typing import Literal, TypedDict
 

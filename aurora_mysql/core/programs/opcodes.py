@@ -290,7 +290,7 @@ class Session:
 
 
 class Postgresql:
-    """The functions that follow PostgreSQL's rules. `core/native/src/postgresql/functions.rs` has them."""
+    """The functions that follow PostgreSQL's rules. `core/native/src/exec/functions/postgresql.rs` has them."""
 
     NOT_NEGATIVE = Opcode(postgresql="not_negative")
     DIVIDE_NUMERICS = Opcode(postgresql="divide_numerics")

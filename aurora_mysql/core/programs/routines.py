@@ -1,4 +1,4 @@
-"""The control flow and the steps of stored programs. `core/native/src/routine/` explains them."""
+"""The control flow and the steps of stored programs. `core/native/src/command/routine/` explains them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,6 +1,6 @@
 """Turns a cached plan into a command that the core runs by itself.
 
-`core/native/src/session/command.rs` has the format.
+`core/native/src/command/mysql.rs` has the format.
 """
 
 from __future__ import annotations

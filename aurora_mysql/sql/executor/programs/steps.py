@@ -1,4 +1,4 @@
-"""Compiles one instruction of a stored program. `core/native/src/routine/step.rs` has the format."""
+"""Compiles one instruction of a stored program. `core/native/src/command/routine/step.rs` has the format."""
 
 from __future__ import annotations
 
