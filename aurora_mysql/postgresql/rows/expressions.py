@@ -8,6 +8,7 @@ from typing import NamedTuple, TypeVar
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core._native import PostgresqlCodec
+from aurora_mysql.core.programs import postgresql as native
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.postgresql.bind.queries import start_binding
 from aurora_mysql.postgresql.bind.value_types import Bound, NoOpcode, find_zone, make_codec
@@ -102,7 +103,7 @@ def _compile(scope: Scope, nodes: Sequence[Node], readers: Readers) -> _Part:
             level.add_column(*key, inputs[key])
     items = level.bind_all(nodes)
     program = binding.compile(Select(items=tuple(item.expr for item in items)), len(inputs))
-    types = [{"one": one.type.describe(is_printed=False)} for one in inputs.values()]
+    types: list[native.Parameter] = [{"one": one.type.describe(is_printed=False)} for one in inputs.values()]
     row = make_codec(types, [item.type.describe() for item in items], binding.zone)
     parameters = make_codec(binding.parameters, zone=binding.zone)
     return _Part(program, parameters, row, [readers[key] for key in inputs], all(map(_is_printable, items)))

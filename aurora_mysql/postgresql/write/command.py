@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.programs.postgresql import Action, InsertedRows
 from aurora_mysql.core.types import LockMode
 from aurora_mysql.postgresql.bind.comparisons import NULL
 from aurora_mysql.postgresql.bind.queries import (
@@ -35,7 +36,6 @@ from aurora_mysql.postgresql.write.violations import is_exact
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import CurrentRow, Select, SetOperation
 from aurora_mysql.sql.bound_tree.tree import Expr, Query, TableSource
-from aurora_mysql.sql.lower.rows.assembler import Data
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB, RowProgram
 from aurora_mysql.sql.plan.locks import Lock
 from aurora_mysql.sql.statements.row_writer.description import describe_table
@@ -100,7 +100,7 @@ def build_insert(
     arbiters = [] if clause is None else clause.arbiters
     if not all(is_exact(target.table, index) for index in arbiters):
         raise NeedsDuckDB
-    action = {
+    action: InsertedRows = {
         "defaults": defaults,
         "id": next((at for at, codec in enumerate(columns) if codec.column.auto_increment), None),
         "arbiters": list(map(target.claimed.index, arbiters)),
@@ -187,7 +187,7 @@ class _Builder:
 
     def finish(
         self,
-        action: Data,
+        action: Action,
         program: RowProgram,
         plan: WritePlan,
         on_conflict: tuple[RowProgram, WritePlan] | None = None,

@@ -1,6 +1,6 @@
 """Compiles the control flow of a stored program to a flat list of instructions.
 
-`core/native/src/command/routine/code.rs` has the format. Names and handlers are resolved here, so a frame has no scopes.
+`core/programs/routines.py` has the format. Names and handlers are resolved here, so a frame has no scopes.
 """
 
 from __future__ import annotations

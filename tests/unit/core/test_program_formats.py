@@ -125,7 +125,7 @@ def list_cases(names_by_module):
 
 
 def test_instructions_match():
-    members = {name: one for name, one in vars(instructions).items() if inspect.isfunction(one) or name.isupper()}
+    members = {name: one for name, one in vars(instructions).items() if name.isupper() or re.match("[a-z]", name)}
     variants = dict(read_variant(build_with_names(one)) for one in members.values())
     assert variants in read_rust_types()["Instruction"]
     assert list(map(to_snake_case, variants)) == list(map(str.lower, members))

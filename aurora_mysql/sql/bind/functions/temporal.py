@@ -349,7 +349,9 @@ def _build_clock(context: BindContext, e: FunctionCall) -> Expr:
     t = e.type
     now: Expr = tree.CurrentTime(types.datetime(t.scale))
     now = now if READS_UTC[e.operation] else to_local(now, context.settings)
-    return now if t.kind == "datetime" else cast(t, now, t.kind)
+    if t.kind == "datetime":
+        return now
+    return cast(t, now, opcodes.Convert.DATE if t.kind == "date" else opcodes.Convert.TIME)
 
 
 def _to_instant(context: BindContext, e: BoundExpr, local: Expr) -> Expr:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from aurora_mysql.catalog.values.zero_date import ZeroDate
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bind.context import BindContext
 from aurora_mysql.sql.bind.protocols import Binder
 from aurora_mysql.sql.bind.row_forms import conversions, zero_dates
@@ -36,7 +37,9 @@ def _make_cast(_: BindContext, e: BoundExpr) -> Expr:
     if t.kind not in _DATES:
         return conversions.to_double(value) if t.kind == "double" else conversions.to_number(value)
     moment = conversions.to_datetime(value)
-    return conversions.cast(t, moment, "date", fallback=zero_dates.TO_DATE) if t.kind == "date" else moment
+    return (
+        conversions.cast(t, moment, opcodes.Convert.DATE, fallback=zero_dates.TO_DATE) if t.kind == "date" else moment
+    )
 
 
 def prepare_number(binder: Binder, e: BoundExpr) -> BoundExpr:

@@ -132,8 +132,8 @@ def compile_query(
     compiler = make_compiler(code, planner)
     compiler.fallbacks, compiler.locks, compiler.has_packed_lists = fallbacks or {}, locks, has_packed_lists
     try:
-        compiler.emit_query(
-            query, lambda compile_row: code.emit(instructions.append(RESULT, compile_row())), is_top=True
+        _emit_query(
+            compiler, query, lambda compile_row: code.emit(instructions.append(RESULT, compile_row())), is_top=True
         )
     except RecursionError:
         raise NeedsDuckDB from None

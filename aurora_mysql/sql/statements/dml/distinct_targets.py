@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from aurora_mysql.core.programs.writes import Operation
 from aurora_mysql.engine.transaction.write_input import WriteInput, read_distinct, sort_rows
 from aurora_mysql.sql.statements.row_writer.plan import WritePlan
-from aurora_mysql.sql.statements.row_writer.requests import Operation, RowWriter
+from aurora_mysql.sql.statements.row_writer.requests import RowWriter
 
 
 def list_key_positions(plan: WritePlan) -> list[int]:

@@ -96,8 +96,11 @@ class WritePlan:
     def _merge_choices(self, rows: list[list[writes.Assignment]]) -> list[list[writes.Assignment]]:
         if self.choices_start is None:
             return rows
-        columns = enumerate(zip(*rows, strict=True), self.choices_start)
-        return [[{**options[0], "source": {"OneOf": writes.Alternatives(at, options)}} for at, options in columns]]
+        merged: list[writes.Assignment] = []
+        for at, options in enumerate(zip(*rows, strict=True), self.choices_start):
+            source: writes.Source = {"OneOf": writes.Alternatives(at, options)}
+            merged.append({"position": options[0]["position"], "source": source, "call": options[0]["call"]})
+        return [merged]
 
     def get_native(self, description: TableDescription, ctx: SessionContext) -> _native.WritePlan:
         """Return the plan for any literals. Python computes the values whose programs depend on the literals."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from aurora_mysql.core.programs import opcodes
 from aurora_mysql.sql.bound_tree import tree
 from aurora_mysql.sql.bound_tree.query_tree import Select
 from aurora_mysql.sql.parse.tokens.statement import to_literal
@@ -56,7 +57,7 @@ class ExpressionWriter:
                 return f"{alias}.{table.columns[position].name}"
             case tree.ColumnRef(source=source, position=position):
                 return f"{source.alias}.#{position + 1}".lstrip(".")
-            case tree.Cast(opcode={"arithmetic": "negate"}):
+            case tree.Cast(opcode=opcodes.Arithmetic.NEGATE):
                 return f"-{self._join(expr.operands)}"
             case tree.Cast() | tree.LocalTime() | tree.CollationKey() | tree.Let() | tree.InQuery() | tree.Indexable():
                 return self._format(expr.operands[-1])
@@ -82,8 +83,7 @@ def _name_operation(expr: tree.Expr) -> str:
     if isinstance(expr, tree.Aggregate | tree.WindowCall):
         return expr.function if isinstance(expr.function, str) else "group_concat"
     if isinstance(expr, tree.Call):
-        (operation,) = expr.opcode.values()
-        return str(operation if isinstance(operation, str) else next(iter(operation)))
+        return expr.opcode.name
     names = {
         tree.PythonCall: "function",
         tree.CurrentTime: "now",
