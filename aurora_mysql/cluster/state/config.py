@@ -1,21 +1,50 @@
-"""The cluster's settings: their defaults, and their sections and keys in the configuration file."""
+"""The declarations of the cluster's settings.
+
+A setting is one field of `ClusterConfig`. Its parser, its checks and its place in the file follow from the arguments of
+`Section.add` (see `config_declarations.Options`). The string below the field describes it for users, in Markdown.
+`scripts/generate-settings` copies those strings into conf/cluster.toml and docs/settings.md.
+"""
 
 from __future__ import annotations
 
 import dataclasses
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from aurora_mysql.cluster.state.config_values import (
-    expand_path,
-    read_text,
+from aurora_mysql.cluster.state import config_text_rules as rules
+from aurora_mysql.cluster.state.config_declarations import Heirs, Kind, Setting, collect_settings
+from aurora_mysql.cluster.state.config_sections import (
+    ADMIN,
+    AUTO_SCALING,
+    BACKUP,
+    CHUNK_STORE,
+    CLOUDWATCH,
+    CLUSTER,
+    ENCRYPTION,
+    ENDPOINTS,
+    ENGINE,
+    FAILOVER,
+    INSTANCES,
+    LOAD,
+    LOGS,
+    MACHINES,
+    MANAGER,
+    METRICS,
+    S3,
+    SESSIONS,
+    TLS,
+    VOLUME,
 )
+from aurora_mysql.cluster.state.config_values import Value, expand_path, read_text
 from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
+from aurora_mysql.cluster.state.memory_shares import MIN_TOTAL_BYTES
+from aurora_mysql.cluster.state.webhook_urls import parse_destinations
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.network.firewall import Rule
+from aurora_mysql.network.roster import PORTS
 from aurora_mysql.sql.context.variables.log_variables import split_list
 from aurora_mysql.storage.buckets.access import BucketAccess
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
@@ -30,9 +59,9 @@ MANAGER_VARIABLE = "AURORA_MYSQL_MANAGER"
 MIN_MACHINE_TIMEOUT_S, MAX_MACHINE_TIMEOUT_S = 1.0, 60.0
 #: A writer's lease is this share of the machine timeout, so that it has ended when another machine takes over.
 _LEASE_SHARE = 0.6
-
-#: The content of run/config.json: the value of each field of ClusterConfig, whose type depends on the field's name.
-ConfigDocument = dict[str, Any]
+_MIB, _GIB, _TIB = 1 << 20, 1 << 30, 1 << 40
+_HOUR, _DAY = 3600.0, 86_400.0
+_LOOPBACK, _PORTS = "127.0.0.1", (0, 65535)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,147 +80,316 @@ class InstanceSpec:
 
 @dataclass(frozen=True, slots=True)
 class ClusterConfig:
-    """Every setting with its default. `SECTIONS` maps the file's keys to these fields.
+    """These are the values of all settings. The field names are stored in run/config.json."""
 
-    `host`/`port` is the cluster endpoint, `reader_host`/`reader_port` the reader endpoint, and
-    `routing_host`/`routing_port` the routing endpoint. Port 0 picks a free one.
-    """
+    name: str = CLUSTER.add("aurora")
+    """The cluster's name, which is fixed when the cluster is created."""
+    data_dir: Path = CLUSTER.add(Path("data"), kind=Kind.PATH, is_restored=False)  # noqa: RUF009
+    """The data directory. A relative path starts at the working directory."""
+    readers: int = CLUSTER.add(2, between=(0, MAX_READERS))
+    """The number of readers. The next start adds or removes readers to match it."""
+    log_level: str = CLUSTER.add(
+        "INFO", normalize=rules.normalize_log_level, check=rules.check_log_level, heirs=Heirs.ALL
+    )
+    """The level of the processes' logs: DEBUG, INFO, WARNING or ERROR."""
+    log_bytes: int = CLUSTER.add(32 * _MIB, between=(0, _TIB), heirs=Heirs.ALL)
+    """A process's log file is rotated at this size, and four old files are kept. 0 disables rotation."""
 
-    name: str = "aurora"
-    data_dir: Path = Path("data")
-    host: str = "127.0.0.1"
-    port: int = 3306
-    reader_host: str = "127.0.0.1"
-    reader_port: int = 3307
-    socket: str = ""
-    routing: bool = True
-    routing_host: str = "127.0.0.1"
-    routing_port: int = 3308
-    postgresql_port: int = OFF
-    postgresql_reader_port: int = 0
-    readers: int = 2
-    instance_host: str = "127.0.0.1"
-    instance_port: int = 0
+    host: str = ENDPOINTS.add(_LOOPBACK, kind=Kind.HOST)
+    """The address of the cluster endpoint, which always connects to the writer."""
+    port: int = ENDPOINTS.add(3306, between=_PORTS)
+    """The port of the cluster endpoint. With 0, a free port is picked once and kept."""
+    reader_host: str = ENDPOINTS.add(_LOOPBACK, kind=Kind.HOST)
+    """The address of the reader endpoint, which connects to a reader, or to the writer if there is no reader."""
+    reader_port: int = ENDPOINTS.add(3307, between=_PORTS)
+    """The port of the reader endpoint."""
+    socket: str = ENDPOINTS.add("", kind=Kind.PATH, check=rules.check_socket)
+    """The path of a Unix socket that connects to the writer. If it is empty, there is no socket."""
+    routing: bool = ENDPOINTS.add(True)
+    """Enables the routing endpoint, which runs writes on the writer and reads on the readers."""
+    routing_host: str = ENDPOINTS.add(_LOOPBACK, kind=Kind.HOST)
+    """The address of the routing endpoint."""
+    routing_port: int = ENDPOINTS.add(3308, between=_PORTS)
+    """The routing endpoint's port. If it isn't set, a free one is picked and kept when 3308 is taken or `port` is 0."""
+    postgresql_port: int = ENDPOINTS.add(OFF, between=(OFF, 65535))
+    """The port of the [PostgreSQL endpoint](postgresql.md). -1 turns the endpoint off, and 0 picks a free port."""
+    postgresql_reader_port: int = ENDPOINTS.add(0, between=_PORTS)
+    """The port at which PostgreSQL's clients reach the readers, if that endpoint is on. 0 picks a free port."""
+
+    instance_host: str = INSTANCES.add(_LOOPBACK, key="host", kind=Kind.HOST)
+    """The address of these instances."""
+    instance_port: int = INSTANCES.add(0, key="port", between=_PORTS)
+    """The port of these instances. With 0, a free port is picked once for each instance and kept."""
+
+    admin_user: str = ADMIN.add("admin", key="user")
+    """The administrator's user name."""
+    admin_password: str = ADMIN.add("", key="password", is_secret=True)
+    """The initial password. If it is empty, one is generated. `AURORA_MYSQL_ADMIN_PASSWORD` overrides it."""
+    admin_password_file: str = ADMIN.add("", key="password_file", is_restored=False)
+    """A file that contains the initial password."""
+    admin_password_env: str = ADMIN.add("", key="password_env", is_restored=False)
+    """The name of an environment variable that contains the initial password."""
+
+    tls: bool = TLS.add(True, key="enabled")
+    """Offers TLS to clients."""
+    tls_cert: str = TLS.add("", key="cert", kind=Kind.FILE)
+    """A PEM file with the certificate. Without one, a self-signed certificate is generated in the data directory."""
+    tls_key: str = TLS.add("", key="key", kind=Kind.FILE)
+    """A PEM file with the certificate's private key."""
+    tls_ca: str = TLS.add("", key="ca", kind=Kind.FILE)
+    """The CA certificate with which the certificates of clients are verified."""
+    require_secure_transport: bool = TLS.add(False, is_guard=True)
+    """Rejects connections without TLS."""
+
+    max_connections: int = SESSIONS.add(1000, between=(1, 100_000))
+    """The maximum number of client connections."""
+    max_allowed_packet_bytes: int = SESSIONS.add(64 * _MIB, between=(1024, _GIB))
+    """The size limit of one packet from a client, such as a statement."""
+    connect_timeout_s: float = SESSIONS.add(10.0, between=(1, _HOUR))
+    """How long an instance waits for each answer of a client that is logging in."""
+    default_authentication_plugin: str = SESSIONS.add("caching_sha2_password", check=rules.check_plugin)
+    """The default authentication plugin: `caching_sha2_password` or `mysql_native_password`."""
+    # Inheriting this would give all clusters the same files.
+    secure_file_dir: str = SESSIONS.add("", kind=Kind.PATH, heirs=Heirs.NONE)
+    """The directory for `LOAD DATA INFILE` and `INTO OUTFILE`. If it is empty, both are disabled."""
+
+    segment_bytes: int = VOLUME.add(16 * _MIB, between=(_MIB, _GIB))
+    """The size of a redo segment file."""
+    group_bytes: int = VOLUME.add(10 * _GIB, between=(_MIB, 128 * _TIB))
+    """The volume grows in protection groups of this size."""
+    max_volume_bytes: int = VOLUME.add(128 * _TIB, key="max_bytes", between=(16 * _MIB, 128 * _TIB))
+    """The maximum size of the database, in whole groups. Beyond it, adding rows fails with error 1114. The redo and
+    checkpoints that are retained for backups don't count, because `[backup]` limits them."""
+    commit_timeout_s: float = VOLUME.add(10.0, between=(0.1, _HOUR))
+    """How long a commit waits for a write quorum that makes no progress."""
+    checkpoint_interval_s: float = VOLUME.add(300.0, between=(1, _DAY))
+    """How often the cluster writes a checkpoint."""
+    scrub_interval_s: float = VOLUME.add(600.0, between=(0.1, 30 * _DAY))
+    """The pause between two background checks of all redo records and chunks."""
+    scrub_bytes_per_s: int = VOLUME.add(16 * _MIB, between=(0, _TIB))
+    """The most that these checks together read in a second. 0 disables them."""
+    slow_copy_after_s: float = VOLUME.add(5.0, between=(0, _HOUR))
+    """A copy that is ten times slower than its peers for this long is excluded until it recovers. With 0, none is."""
+    tail_copies: bool = VOLUME.add(False)
+    """Makes one copy in each zone keep only the redo since the newest checkpoint, which halves the space for redo."""
+
+    # The API sets the two windows for each of its clusters.
+    backup_retention_s: float = BACKUP.add(_DAY, between=(0, 35 * _DAY), heirs=Heirs.NONE)
+    """How far back `restore --to` can go."""
+    backtrack_window_s: float = BACKUP.add(_DAY, between=(0, 72 * _HOUR), heirs=Heirs.NONE)
+    """How far back `backtrack --to` can go."""
+    redo_limit_bytes: int = BACKUP.add(4 * _GIB, between=(0, 128 * _TIB))
+    """The limit of the redo in each of the six copies. Older redo moves to the archive. 0 means no limit."""
+    shorten_windows_when_full: bool = BACKUP.add(True)
+    """When the disk is full, the cluster deletes the oldest redo and checkpoints, but never snapshots. If this is
+    false, it keeps them, and rejects new rows with error 1114 until space is freed."""
+    shorten_interval_s: float = BACKUP.add(3.0, between=(0.1, _HOUR))
+    """On a full disk, the cluster pauses for this long before each deletion of old redo and checkpoints."""
+
+    chunk_store_url: str = CHUNK_STORE.add("", key="url")
+    """The place of the backups: `s3://bucket/path`, `gs://bucket/path` or `az://container/path`."""
+    chunk_store_endpoint: str = CHUNK_STORE.add("", key="endpoint")
+    """The URL of a compatible service."""
+    chunk_store_region: str = CHUNK_STORE.add("", key="region")
+    """The bucket's region."""
+    chunk_store_allow_http: bool = CHUNK_STORE.add(False, key="allow_http")
+    """Permits an `http://` endpoint."""
+    chunk_store_credentials_file: str = CHUNK_STORE.add("", key="credentials_file", kind=Kind.PATH)
+    """A file with lines such as `AWS_ACCESS_KEY_ID=...`. By default, the credentials come from the environment."""
+    chunk_store_ca: str = CHUNK_STORE.add("", key="ca", kind=Kind.FILE)
+    """A PEM file with a private authority or a self-signed certificate. By default, `AWS_CA_BUNDLE` names the file."""
+    chunk_store_key: str = CHUNK_STORE.add("", key="key")
+    """A key, `local:/path` or `kms:...`, with which an unencrypted cluster can back up the manager's state."""
+    # A lag of 60 s counts as a problem of the backups.
+    bucket_upload_interval_s: float = CHUNK_STORE.add(5.0, key="upload_interval_s", between=(0.1, 30))
+    """How often the writer uploads its new redo."""
+    bucket_check_interval_s: float = CHUNK_STORE.add(240.0, key="check_interval_s", between=(0.1, _DAY))
+    """How often the writer lists the bucket, to notice lost and foreign objects."""
+    bucket_scrub_interval_s: float = CHUNK_STORE.add(30 * _DAY, key="scrub_interval_s", between=(0.1, 3650 * _DAY))
+    """How often the writer downloads the whole backup, to notice damaged objects."""
+
+    s3_locations: str = S3.add("", key="locations")
+    """The places that SQL may use, such as `"s3://bucket, s3://other/folder"`. None may be in the bucket of
+    `[chunk_store]`."""
+    s3_endpoint: str = S3.add("", key="endpoint")
+    """The URL of a compatible service."""
+    s3_region: str = S3.add("", key="region")
+    """The region of the buckets."""
+    s3_allow_http: bool = S3.add(False, key="allow_http")
+    """Permits an `http://` endpoint."""
+    s3_ca: str = S3.add("", key="ca", kind=Kind.FILE)
+    """A PEM file with a private authority or a self-signed certificate. By default, `AWS_CA_BUNDLE` names the file."""
+    s3_access_key_id: str = S3.add("", key="access_key_id")
+    """The id of the access key. If it is empty, the credentials come from the environment."""
+    s3_key_file: str = S3.add("", key="secret_key_file", kind=Kind.PATH)
+    """A file that contains the secret of that access key."""
+
+    encrypted: bool = ENCRYPTION.add(False, key="enabled", is_restored=False)
+    """Encrypts the cluster. This is fixed when the cluster is created, and setting `key` implies it."""
+    encryption_key: str = ENCRYPTION.add("", key="key", is_restored=False)
+    """The key: `local:/path/to/file.key` outside the data directory, or `kms:KEY[?region=...&endpoint=...]`."""
+    key_check_interval_s: float = ENCRYPTION.add(60.0, key="check_interval_s", between=(0.1, _DAY))
+    """How often the cluster checks its key. It suspends after two checks have found the key unusable."""
+    key_grace_s: float = ENCRYPTION.add(_HOUR, key="grace_s", between=(0, 30 * _DAY))
+    """How long the cluster keeps running while KMS is unreachable."""
+
+    duckdb_threads: int = ENGINE.add(2, between=(1, 256))
+    """The number of DuckDB's worker threads."""
+    memory_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=MIN_TOTAL_BYTES)
+    """The [total memory](capacity.md#memory) for caches and uncommitted rows. Unless it is 0, it replaces the defaults
+    of `memory_limit_bytes`, `row_store_bytes`, `plan_cache_bytes` and `uncommitted_rows_bytes`."""
+    memory_limit_bytes: int = ENGINE.add(_GIB, between=(64 * _MIB, 64 * _TIB), depends_on_memory=True)
+    """The memory for DuckDB. The default is 1 GiB, or less so that all instances together use at most half of the
+    machine's or container's memory."""
+    row_store_bytes: int = ENGINE.add(128 * _MIB, between=(_MIB, 64 * _TIB), depends_on_memory=True)
+    """The memory for cached rows (`innodb_buffer_pool_size`). By default, a quarter of the machine's memory is divided
+    among the instances, and each gets at most 4 GiB."""
+    cache_file_bytes: int = ENGINE.add(_TIB, between=(0, 64 * _TIB))
+    """The size limit of the row store's file. 0 keeps that file in memory."""
+    disk_cache_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB), min_unless_zero=64 * _MIB)
+    """The disk space for the DuckDB file and the row store together. 0 means no limit."""
+    plan_cache_bytes: int = ENGINE.add(64 * _MIB, between=(_MIB, _TIB))
+    """The memory for cached plans and other data about statements that the instance has seen before."""
+    uncommitted_rows_bytes: int = ENGINE.add(0, between=(0, 64 * _TIB))
+    """The memory for the rows of all open transactions. Beyond it, they spill to disk. 0 means 1/64 of the machine's or
+    container's memory."""
+    core_threads: int = ENGINE.add(0, between=(0, 256))
+    """The number of threads for statements that run natively. 0 means one less than the CPUs, but from 1 to 8."""
+    query_threads: int = ENGINE.add(4, between=(1, 64))
+    """The number of short DuckDB queries that run concurrently."""
+    long_queries: int = ENGINE.add(2, between=(1, 64))
+    """A long query starts only while fewer than this many run. Long queries never block short ones."""
+    hydrate_above_bytes: int = ENGINE.add(64 * _MIB, between=(0, 64 * _TIB))
+    """An instance that starts from a larger checkpoint than this serves clients while it loads the checkpoint."""
+
+    hang_timeout_s: float = FAILOVER.add(0.5, between=(0.3, 60))
+    """The timeout for a process that is stopped, for example by SIGSTOP, and sends no heartbeat."""
+    silence_timeout_s: float = FAILOVER.add(5.0, between=(0.3, 600))
+    """The timeout for a process that could run, but sends no heartbeat."""
+    stall_timeout_s: float = FAILOVER.add(10.0, between=(1, 600))
+    """The timeout for an event loop that is blocked and uses no CPU."""
+    busy_timeout_s: float = FAILOVER.add(120.0, between=(1, _DAY))
+    """The timeout for an event loop that is blocked by a computation."""
+    # The requests that wait for this time out after 90 s or more.
+    warm_timeout_s: float = FAILOVER.add(30.0, between=(0, 60))
+    """The longest wait for the row store of a planned failover's target or of a new reader. Unless it is 0, a reader
+    waits for large tables for as long as another instance has them."""
+    writer_wait_s: float = FAILOVER.add(4.0, between=(0.1, 30))
+    """How long a starting instance waits for a writer before it reads the copies."""
+    drain_timeout_s: float = FAILOVER.add(5.0, between=(0, _HOUR))
+    """The time that open transactions get to finish during a shutdown or a planned failover."""
+    machine_timeout_s: float = FAILOVER.add(0.0)
+    """Another machine counts as failed after it has been silent for this long. Give 1 to 60 seconds, or 0 for twice
+    `hang_timeout_s`. Raise it on overloaded hosts, at the cost of slower failovers."""
+
+    target_cpu_percent: float = AUTO_SCALING.add(0.0, between=(0, 100))
+    """The target for the readers' average CPU utilization. 0 disables this target."""
+    target_connections: float = AUTO_SCALING.add(0.0, between=(0, 100_000))
+    """The target for the readers' average number of connections. 0 disables this target."""
+    min_readers: int = AUTO_SCALING.add(1, between=(0, MAX_READERS))
+    """The minimum number of readers. Both limits count all readers, but auto scaling removes only those that it
+    added."""
+    max_readers: int = AUTO_SCALING.add(4, between=(0, MAX_READERS))
+    """The maximum number of readers."""
+    scale_out_cooldown_s: float = AUTO_SCALING.add(300.0, between=(0, _DAY))
+    """After adding readers, the cluster waits for this long before it adds more."""
+    scale_in_cooldown_s: float = AUTO_SCALING.add(300.0, between=(0, _DAY))
+    """After any change, the cluster waits for this long before it removes a reader."""
+    disable_scale_in: bool = AUTO_SCALING.add(False)
+    """Keeps the added readers when the load is low."""
+
+    metrics: bool = METRICS.add(True, key="enabled")
+    """Makes every instance serve `GET /metrics`."""
+    metrics_host: str = METRICS.add(_LOOPBACK, key="host", kind=Kind.HOST)
+    """The address of the metrics, which have no authentication or encryption."""
+    metrics_port: int = METRICS.add(0, key="port", between=(0, 65535 - MAX_READERS))
+    """The port of the first instance. The others use the following ports. With 0, free ports are picked once."""
+
+    server_audit_logging: bool = LOGS.add(False, is_guard=True)
+    """Enables the audit log."""
+    server_audit_events: str = LOGS.add("", check=rules.check_audit_events)
+    """The events to audit: any of CONNECT, QUERY, QUERY_DCL, QUERY_DDL, QUERY_DML and TABLE. Empty means all."""
+    server_audit_incl_users: str = LOGS.add("")
+    """If this lists users, separated by commas, only their statements are audited."""
+    server_audit_excl_users: str = LOGS.add("")
+    """The statements of these users are not audited."""
+    server_audit_logs_upload: bool = LOGS.add(False)
+    """Has the same effect as `audit` in `[cloudwatch] exports`."""
+    slow_query_log: bool = LOGS.add(False)
+    """Enables the slow log."""
+    long_query_time_s: float = LOGS.add(10.0, key="long_query_time", between=(0, 365 * _DAY))
+    """The slow log records the statements that take more than this many seconds."""
+    min_examined_row_limit: int = LOGS.add(0, between=(0, 1 << 62))
+    """The slow log omits the statements that examine fewer rows than this."""
+    general_log: bool = LOGS.add(False)
+    """Enables the general log."""
+    query_log_bytes: int = LOGS.add(100_000_000, key="max_bytes", between=(64 << 10, _TIB))
+    """The size limit of each log of each instance."""
+
+    load_sampling: bool = LOAD.add(True, key="enabled")
+    """Samples the running and waiting sessions every second."""
+    load_retention_s: float = LOAD.add(7 * _DAY, key="retention_s", between=(_HOUR, 731 * _DAY))
+    """How long the history is kept."""
+    load_history_bytes: int = LOAD.add(200_000_000, key="max_bytes", between=(_MIB, _TIB))
+    """The size limit of each instance's history."""
+
+    cloudwatch_exports: str = CLOUDWATCH.add("", key="exports", check=rules.check_log_names)
+    """The logs to send: any of `audit`, `slowquery` and `general`."""
+    cloudwatch_region: str = CLOUDWATCH.add("", key="region")
+    """The region of CloudWatch Logs. If it is empty, boto3's default is used."""
+    cloudwatch_endpoint: str = CLOUDWATCH.add("", key="endpoint")
+    """The URL of a compatible service."""
+
+    manager: bool = MANAGER.add(True, key="enabled")
+    """Makes `aurora-mysql start` run the manager."""
+    manager_host: str = MANAGER.add(_LOOPBACK, key="host", kind=Kind.HOST)
+    """The manager's address. Any address other than loopback requires `tls_cert` and `tls_key`."""
+    manager_port: int = MANAGER.add(3309, key="port", between=_PORTS)
+    """The manager's port. With 0, or if it isn't set and 3309 is taken, a free port is picked and kept."""
+    manager_region: str = MANAGER.add("us-east-1", key="region", check=rules.check_region)
+    """The region in ARNs, for which clients must sign their requests."""
+    manager_tls_cert: str = MANAGER.add("", key="tls_cert", kind=Kind.FILE)
+    """A PEM file with the certificate for HTTPS."""
+    manager_tls_key: str = MANAGER.add("", key="tls_key", kind=Kind.FILE)
+    """A PEM file with that certificate's private key."""
+    cluster_network: str = MANAGER.add("", check=rules.check_cluster_network)
+    """The addresses for those of the API's clusters that other machines may reach, such as `"10.78.0.0/24"`."""
+    cluster_backups: str = MANAGER.add("", is_restored=False)
+    """The place where the API's clusters keep their backups, such as `"s3://backups/clusters"`."""
+    dns_zone: str = MANAGER.add("", normalize=rules.normalize_zone)
+    """Gives the endpoints [DNS names](dns.md) under this zone, such as `"db.example.com"`."""
+    dns_host: str = MANAGER.add(_LOOPBACK, kind=Kind.HOST)
+    """The address at which the manager answers for that zone, over UDP and TCP."""
+    dns_port: int = MANAGER.add(53, between=_PORTS)
+    """The port for DNS. With 0, a free port is picked and kept."""
+    dns_servers: str = MANAGER.add("")
+    """The host names to which the zone is delegated, such as `"db1.example.com, db2.example.com"`."""
+    dns_certificates: bool = MANAGER.add(True)
+    """If this is false, the clusters keep their generated certificates. Use that until all clients trust
+    `manager/ca.pem`."""
+    notification_destinations: str = MANAGER.add("", check=parse_destinations)
+    """The URLs under which [SNS subscribers](notifications.md) may be, such as `"https://hooks.example.com/db,
+    http://10.0.0.5:8080"`. If this is empty, nothing is delivered."""
+    notification_ca: str = MANAGER.add("", kind=Kind.FILE)
+    """The CA certificates that are trusted for HTTPS subscribers, besides the system's."""
+
+    machine_port: int = MACHINES.add(3310, key="port", between=(1, 65536 - PORTS))
+    """The first of five consecutive ports at the machine's `--address`. It is fixed when the machine joins."""
+    etcd: str = MACHINES.add("", check=parse_etcd_urls, redact=rules.redact_etcd_urls)
+    """The URLs of your own etcd, separated by commas. If this is empty, the cluster runs etcd itself."""
+    etcd_user: str = MACHINES.add("")
+    """The user, if your etcd has authentication enabled. `USER:PASSWORD@` in a URL overrides it."""
+    etcd_password: str = MACHINES.add("", is_secret=True)
+    """That user's password."""
+    etcd_ca: str = MACHINES.add("", kind=Kind.FILE)
+    """The CA certificate for `https` URLs. If it is empty, the system's CAs are used."""
+    etcd_cert: str = MACHINES.add("", kind=Kind.FILE)
+    """The client certificate for etcd."""
+    etcd_key: str = MACHINES.add("", kind=Kind.FILE)
+    """The private key of that client certificate."""
+
+    #: The [[instance]] tables.
     instances: tuple[InstanceSpec, ...] = ()
-    admin_user: str = "admin"
-    admin_password: str = field(default="", repr=False)
-    admin_password_file: str = ""
-    admin_password_env: str = ""
-    tls: bool = True
-    tls_cert: str = ""
-    tls_key: str = ""
-    tls_ca: str = ""
-    require_secure_transport: bool = False
-    default_authentication_plugin: str = "caching_sha2_password"
-    max_connections: int = 1000
-    max_allowed_packet_bytes: int = 64 << 20
-    connect_timeout_s: float = 10.0
-    secure_file_dir: str = ""
-    segment_bytes: int = 16 << 20
-    group_bytes: int = 10 << 30
-    max_volume_bytes: int = 128 << 40
-    commit_timeout_s: float = 10.0
-    checkpoint_interval_s: float = 300.0
-    scrub_interval_s: float = 600.0
-    scrub_bytes_per_s: int = 16 << 20
-    slow_copy_after_s: float = 5.0
-    tail_copies: bool = False
-    backup_retention_s: float = 86_400.0
-    backtrack_window_s: float = 86_400.0
-    redo_limit_bytes: int = 4 << 30
-    shorten_windows_when_full: bool = True
-    shorten_interval_s: float = 3.0
-    chunk_store_url: str = ""
-    chunk_store_endpoint: str = ""
-    chunk_store_region: str = ""
-    chunk_store_allow_http: bool = False
-    chunk_store_credentials_file: str = ""
-    chunk_store_ca: str = ""
-    chunk_store_key: str = ""
-    bucket_upload_interval_s: float = 5.0
-    bucket_check_interval_s: float = 240.0
-    bucket_scrub_interval_s: float = 30 * 86_400.0
-    s3_locations: str = ""
-    s3_endpoint: str = ""
-    s3_region: str = ""
-    s3_allow_http: bool = False
-    s3_ca: str = ""
-    s3_access_key_id: str = ""
-    s3_key_file: str = ""
-    encrypted: bool = False
-    encryption_key: str = ""
-    key_check_interval_s: float = 60.0
-    key_grace_s: float = 3600.0
-    duckdb_threads: int = 2
-    memory_bytes: int = 0
-    memory_limit_bytes: int = 1 << 30
-    row_store_bytes: int = 128 << 20
-    cache_file_bytes: int = 1 << 40
-    disk_cache_bytes: int = 0
-    plan_cache_bytes: int = 64 << 20
-    uncommitted_rows_bytes: int = 0
-    core_threads: int = 0
-    query_threads: int = 4
-    long_queries: int = 2
-    hydrate_above_bytes: int = 64 << 20
-    hang_timeout_s: float = 0.5
-    silence_timeout_s: float = 5.0
-    stall_timeout_s: float = 10.0
-    busy_timeout_s: float = 120.0
-    warm_timeout_s: float = 30.0
-    writer_wait_s: float = 4.0
-    drain_timeout_s: float = 5.0
-    machine_timeout_s: float = 0.0
-    target_cpu_percent: float = 0.0
-    target_connections: float = 0.0
-    min_readers: int = 1
-    max_readers: int = 4
-    scale_out_cooldown_s: float = 300.0
-    scale_in_cooldown_s: float = 300.0
-    disable_scale_in: bool = False
-    metrics: bool = True
-    metrics_host: str = "127.0.0.1"
-    metrics_port: int = 0
-    machine_port: int = 3310
-    etcd: str = field(default="", repr=False)
-    etcd_user: str = ""
-    etcd_password: str = field(default="", repr=False)
-    etcd_ca: str = ""
-    etcd_cert: str = ""
-    etcd_key: str = ""
-    log_level: str = "INFO"
-    log_bytes: int = 32 << 20
-    server_audit_logging: bool = False
-    server_audit_events: str = ""
-    server_audit_incl_users: str = ""
-    server_audit_excl_users: str = ""
-    server_audit_logs_upload: bool = False
-    slow_query_log: bool = False
-    long_query_time_s: float = 10.0
-    min_examined_row_limit: int = 0
-    general_log: bool = False
-    query_log_bytes: int = 100_000_000
-    load_sampling: bool = True
-    load_retention_s: float = 7 * 86_400.0
-    load_history_bytes: int = 200_000_000
-    cloudwatch_exports: str = ""
-    cloudwatch_region: str = ""
-    cloudwatch_endpoint: str = ""
-    manager: bool = True
-    manager_host: str = "127.0.0.1"
-    manager_port: int = 3309
-    manager_region: str = "us-east-1"
-    manager_tls_cert: str = ""
-    manager_tls_key: str = ""
-    cluster_network: str = ""
-    cluster_backups: str = ""
-    dns_zone: str = ""
-    dns_host: str = "127.0.0.1"
-    dns_port: int = 53
-    dns_servers: str = ""
-    dns_certificates: bool = True
-    notification_destinations: str = ""
-    notification_ca: str = ""
     #: The rules of all [[security_group]] tables, or None if there is no such table.
     security_rules: tuple[Rule, ...] | None = None
     #: The settings that were set explicitly. The others are defaults, or the cluster's previous values.
@@ -253,14 +451,26 @@ class ClusterConfig:
             raise ConfigError(f"[admin] {source} is {'not set' if password is None else 'empty'}")
         return password
 
-    def to_json(self) -> ConfigDocument:
-        """Return the settings for instances, without the passwords of the administrator and of etcd."""
+    def list_inherited(self, *, is_open: bool) -> list[tuple[Setting, Value]]:
+        """Return the explicit settings that a cluster of the API takes from this configuration, with their values."""
+        heirs = (Heirs.ALL, Heirs.OPEN) if is_open else (Heirs.ALL,)
+        given = (setting for name, setting in SETTINGS.items() if name in self.said)
+        return [(setting, getattr(self, setting.name)) for setting in given if setting.heirs in heirs]
+
+    def select_for(self, options_class: type) -> dict[str, Any]:
+        """Return the settings for which the dataclass of a lower layer has a field of the same name."""
+        names = (field.name for field in dataclasses.fields(options_class))
+        return {name: getattr(self, name) for name in names if name in SETTINGS}
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content of run/config.json, which gives the other processes all settings but the secrets."""
         values = dataclasses.asdict(self)
-        values["data_dir"] = str(self.data_dir)
-        values.pop("admin_password")
-        values.pop("etcd_password")
-        values["etcd"] = ",".join(map(str, parse_etcd_urls(self.etcd)))
-        values["said"] = sorted(self.said)
+        values.update(data_dir=str(self.data_dir), said=sorted(self.said))
+        for name, setting in SETTINGS.items():
+            if setting.options.get("is_secret"):
+                del values[name]
+            elif "redact" in setting.options:
+                values[name] = setting.options["redact"](values[name])
         return values
 
     @classmethod
@@ -273,186 +483,13 @@ class ClusterConfig:
         return cls(**kwargs)
 
 
-#: section -> key in the file -> field of ClusterConfig.
-SECTIONS: dict[str, dict[str, str]] = {
-    "cluster": {
-        "name": "name",
-        "data_dir": "data_dir",
-        "readers": "readers",
-        "log_level": "log_level",
-        "log_bytes": "log_bytes",
-    },
-    "endpoints": {
-        "host": "host",
-        "port": "port",
-        "reader_host": "reader_host",
-        "reader_port": "reader_port",
-        "socket": "socket",
-        "routing": "routing",
-        "routing_host": "routing_host",
-        "routing_port": "routing_port",
-        "postgresql_port": "postgresql_port",
-        "postgresql_reader_port": "postgresql_reader_port",
-    },
-    "instances": {"host": "instance_host", "port": "instance_port"},
-    "admin": {
-        "user": "admin_user",
-        "password": "admin_password",
-        "password_file": "admin_password_file",
-        "password_env": "admin_password_env",
-    },
-    "tls": {
-        "enabled": "tls",
-        "cert": "tls_cert",
-        "key": "tls_key",
-        "ca": "tls_ca",
-        "require_secure_transport": "require_secure_transport",
-    },
-    "sessions": {
-        "max_connections": "max_connections",
-        "max_allowed_packet_bytes": "max_allowed_packet_bytes",
-        "connect_timeout_s": "connect_timeout_s",
-        "default_authentication_plugin": "default_authentication_plugin",
-        "secure_file_dir": "secure_file_dir",
-    },
-    "volume": {
-        "segment_bytes": "segment_bytes",
-        "group_bytes": "group_bytes",
-        "max_bytes": "max_volume_bytes",
-        "commit_timeout_s": "commit_timeout_s",
-        "checkpoint_interval_s": "checkpoint_interval_s",
-        "scrub_interval_s": "scrub_interval_s",
-        "scrub_bytes_per_s": "scrub_bytes_per_s",
-        "slow_copy_after_s": "slow_copy_after_s",
-        "tail_copies": "tail_copies",
-    },
-    "backup": {
-        "backup_retention_s": "backup_retention_s",
-        "backtrack_window_s": "backtrack_window_s",
-        "redo_limit_bytes": "redo_limit_bytes",
-        "shorten_windows_when_full": "shorten_windows_when_full",
-        "shorten_interval_s": "shorten_interval_s",
-    },
-    "chunk_store": {
-        "url": "chunk_store_url",
-        "endpoint": "chunk_store_endpoint",
-        "region": "chunk_store_region",
-        "allow_http": "chunk_store_allow_http",
-        "credentials_file": "chunk_store_credentials_file",
-        "ca": "chunk_store_ca",
-        "key": "chunk_store_key",
-        "upload_interval_s": "bucket_upload_interval_s",
-        "check_interval_s": "bucket_check_interval_s",
-        "scrub_interval_s": "bucket_scrub_interval_s",
-    },
-    "s3": {
-        "locations": "s3_locations",
-        "endpoint": "s3_endpoint",
-        "region": "s3_region",
-        "allow_http": "s3_allow_http",
-        "ca": "s3_ca",
-        "access_key_id": "s3_access_key_id",
-        "secret_key_file": "s3_key_file",
-    },
-    "encryption": {
-        "enabled": "encrypted",
-        "key": "encryption_key",
-        "check_interval_s": "key_check_interval_s",
-        "grace_s": "key_grace_s",
-    },
-    "engine": {
-        "duckdb_threads": "duckdb_threads",
-        "memory_bytes": "memory_bytes",
-        "memory_limit_bytes": "memory_limit_bytes",
-        "row_store_bytes": "row_store_bytes",
-        "cache_file_bytes": "cache_file_bytes",
-        "disk_cache_bytes": "disk_cache_bytes",
-        "plan_cache_bytes": "plan_cache_bytes",
-        "uncommitted_rows_bytes": "uncommitted_rows_bytes",
-        "core_threads": "core_threads",
-        "query_threads": "query_threads",
-        "long_queries": "long_queries",
-        "hydrate_above_bytes": "hydrate_above_bytes",
-    },
-    "failover": {
-        "hang_timeout_s": "hang_timeout_s",
-        "silence_timeout_s": "silence_timeout_s",
-        "stall_timeout_s": "stall_timeout_s",
-        "busy_timeout_s": "busy_timeout_s",
-        "warm_timeout_s": "warm_timeout_s",
-        "writer_wait_s": "writer_wait_s",
-        "drain_timeout_s": "drain_timeout_s",
-        "machine_timeout_s": "machine_timeout_s",
-    },
-    "auto_scaling": {
-        "target_cpu_percent": "target_cpu_percent",
-        "target_connections": "target_connections",
-        "min_readers": "min_readers",
-        "max_readers": "max_readers",
-        "scale_out_cooldown_s": "scale_out_cooldown_s",
-        "scale_in_cooldown_s": "scale_in_cooldown_s",
-        "disable_scale_in": "disable_scale_in",
-    },
-    "metrics": {"enabled": "metrics", "host": "metrics_host", "port": "metrics_port"},
-    "logs": {
-        "server_audit_logging": "server_audit_logging",
-        "server_audit_events": "server_audit_events",
-        "server_audit_incl_users": "server_audit_incl_users",
-        "server_audit_excl_users": "server_audit_excl_users",
-        "server_audit_logs_upload": "server_audit_logs_upload",
-        "slow_query_log": "slow_query_log",
-        "long_query_time": "long_query_time_s",
-        "min_examined_row_limit": "min_examined_row_limit",
-        "general_log": "general_log",
-        "max_bytes": "query_log_bytes",
-    },
-    "load": {"enabled": "load_sampling", "retention_s": "load_retention_s", "max_bytes": "load_history_bytes"},
-    "cloudwatch": {"exports": "cloudwatch_exports", "region": "cloudwatch_region", "endpoint": "cloudwatch_endpoint"},
-    "manager": {
-        "enabled": "manager",
-        "host": "manager_host",
-        "port": "manager_port",
-        "region": "manager_region",
-        "tls_cert": "manager_tls_cert",
-        "tls_key": "manager_tls_key",
-        "cluster_network": "cluster_network",
-        "cluster_backups": "cluster_backups",
-        "dns_zone": "dns_zone",
-        "dns_host": "dns_host",
-        "dns_port": "dns_port",
-        "dns_servers": "dns_servers",
-        "dns_certificates": "dns_certificates",
-        "notification_destinations": "notification_destinations",
-        "notification_ca": "notification_ca",
-    },
-    "machines": {
-        "port": "machine_port",
-        "etcd": "etcd",
-        "etcd_user": "etcd_user",
-        "etcd_password": "etcd_password",
-        "etcd_ca": "etcd_ca",
-        "etcd_cert": "etcd_cert",
-        "etcd_key": "etcd_key",
-    },
+#: The declarations by field name.
+SETTINGS = collect_settings(ClusterConfig)
+#: The field names by section and key.
+SECTIONS = {
+    section: {setting.key: name for name, setting in SETTINGS.items() if setting.section.name == section}
+    for section in dict.fromkeys(setting.section.name for setting in SETTINGS.values())
 }
-
-#: field -> its place in the file, such as "[metrics] port".
-LOCATIONS = {name: f"[{section}] {key}" for section, keys in SECTIONS.items() for key, name in keys.items()}
-HOSTS = ("host", "reader_host", "routing_host", "instance_host", "metrics_host", "manager_host", "dns_host")
-#: Fields that name files and directories.
-FILES = (
-    "tls_cert",
-    "tls_key",
-    "tls_ca",
-    "etcd_ca",
-    "etcd_cert",
-    "etcd_key",
-    "manager_tls_cert",
-    "manager_tls_key",
-    "notification_ca",
-    "chunk_store_ca",
-    "s3_ca",
-)
 
 
 def connect_address(host: str) -> str:

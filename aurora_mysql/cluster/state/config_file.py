@@ -10,36 +10,26 @@ from pathlib import Path
 from typing import Any
 
 from aurora_mysql.cluster.state import security_groups
-from aurora_mysql.cluster.state.config import (
-    FILES,
-    HOSTS,
-    LOCATIONS,
-    MANAGER_VARIABLE,
-    OFF,
-    SECTIONS,
-    ClusterConfig,
-    InstanceSpec,
-)
+from aurora_mysql.cluster.state.config import MANAGER_VARIABLE, OFF, SECTIONS, SETTINGS, ClusterConfig, InstanceSpec
 from aurora_mysql.cluster.state.config_checks import check
+from aurora_mysql.cluster.state.config_declarations import Kind
 from aurora_mysql.cluster.state.config_values import (
-    convert_parameter,
     convert_value,
     expand_path,
     find_warning,
+    normalize_host,
     read_document,
-    unit_of,
 )
 from aurora_mysql.cluster.state.host_defaults import duckdb_share_bytes, row_store_share_bytes
 from aurora_mysql.cluster.state.memory_shares import SHARED_SETTINGS, divide_memory, list_memory_warnings
 from aurora_mysql.errors import ConfigError
 from aurora_mysql.util.system_memory import memory_bytes
 
-_PATHS = ("data_dir", "socket", "secure_file_dir", "s3_key_file", "chunk_store_credentials_file", *FILES)
 _INSTANCE_KEYS = ("id", "host", "port", "tier")
 
 
 def load_config(
-    path: Path | None, overrides: Mapping[str, Any] | None = None, warn: Callable[[str], None] | None = None
+    path: Path | None, overrides: Mapping[str, object] | None = None, warn: Callable[[str], None] | None = None
 ) -> ClusterConfig:
     """Read `path` (None for defaults only) and apply `overrides`, ignoring their None values.
 
@@ -62,8 +52,8 @@ def load_config(
     if os.environ.get(MANAGER_VARIABLE) == "off":
         values.setdefault("manager", False)
     values.update({key: value for key, value in (overrides or {}).items() if value is not None})
-    for name in _PATHS:
-        if values.get(name):
+    for name, setting in SETTINGS.items():
+        if setting.kind in (Kind.PATH, Kind.FILE) and values.get(name):
             values[name] = type(values[name])(expand_path(str(values[name]), name))
     if values.get("socket"):  # clients read @@socket, and have other working directories
         values["socket"] = str(Path(values["socket"]).absolute())
@@ -109,9 +99,10 @@ def find_data_dir(path: Path | None) -> Path:
     return Path(expand_path(str(values.get("data_dir", ClusterConfig().data_dir)), "data_dir"))
 
 
-def _parse_sections(document: Mapping[str, Any], where: str, warn: Callable[[str], None] | None) -> dict[str, Any]:
-    defaults = ClusterConfig()
-    values: dict[str, Any] = {}
+def _parse_sections(
+    document: Mapping[str, object], where: str, warn: Callable[[str], None] | None
+) -> dict[str, object]:
+    values: dict[str, object] = {}
     for section, content in document.items():
         if section == "instance":
             values["instances"] = _read_instances(content, where)
@@ -121,7 +112,7 @@ def _parse_sections(document: Mapping[str, Any], where: str, warn: Callable[[str
             continue
         if section not in SECTIONS:
             if not isinstance(content, Mapping | list):
-                advice = _suggest_section(section) or _suggest(section, list(LOCATIONS))
+                advice = _suggest_section(section) or _suggest(section, list(SETTINGS))
                 raise ConfigError(f"{where}: setting {section!r} is not in a section{advice}")
             advice = _suggest(section, [*SECTIONS, "instance", security_groups.SECTION])
             raise ConfigError(f"{where}: unknown section [{section}]{advice}")
@@ -133,9 +124,7 @@ def _parse_sections(document: Mapping[str, Any], where: str, warn: Callable[[str
                 advice = _suggest_section(key) or _suggest(key, list(keys))
                 raise ConfigError(f"{where}: unknown setting {key!r} in [{section}]{advice}")
             name, location = keys[key], f"{where}: [{section}] {key}"
-            if section in ("logs", "cloudwatch"):
-                value = convert_parameter(value, getattr(defaults, name))
-            values[name] = _normalize(name, convert_value(value, getattr(defaults, name), unit_of(name), location))
+            values[name] = SETTINGS[name].parse(value, location)
             if warn is not None and (warning := find_warning(name, value)):
                 warn(f"{location} {warning}")
     if sum(bool(value) for name, value in values.items() if name.startswith("admin_password")) > 1:
@@ -143,33 +132,24 @@ def _parse_sections(document: Mapping[str, Any], where: str, warn: Callable[[str
     return values
 
 
-def _read_instances(content: Any, where: str) -> tuple[InstanceSpec, ...]:
+def _read_instances(content: object, where: str) -> tuple[InstanceSpec, ...]:
     if not isinstance(content, list) or not all(isinstance(table, Mapping) for table in content):
         raise ConfigError(f"{where}: write instances as [[instance]] tables")
     specs, defaults = [], InstanceSpec("")
     for number, table in enumerate(content, start=1):
-        values = {}
+        values: dict[str, Any] = {}
         for key, value in table.items():
             if key not in _INSTANCE_KEYS:
                 advice = _suggest_section(key) or _suggest(key, list(_INSTANCE_KEYS))
                 raise ConfigError(f"{where}: unknown setting {key!r} in [[instance]] {number}{advice}")
             location = f"{where}: [[instance]] {number} {key}"
-            values[key] = _normalize(key, convert_value(value, getattr(defaults, key), "", location))
+            values[key] = convert_value(value, getattr(defaults, key), "", location)
+        if "host" in values:
+            values["host"] = normalize_host(values["host"])
         if "id" not in table:
             raise ConfigError(f"{where}: [[instance]] {number} has no id")
         specs.append(InstanceSpec(**values))
     return tuple(specs)
-
-
-def _normalize(name: str, value: Any) -> Any:
-    """Return the canonical spelling, which is the only one that processes of an earlier release understand."""
-    if name in HOSTS:
-        return "127.0.0.1" if value.strip().lower() == "localhost" else value.strip()
-    if name == "dns_zone" and value != ".":
-        return value.strip().lower().removesuffix(".")
-    if name == "log_level":
-        return "WARNING" if value.strip().upper() == "WARN" else value.strip().upper()
-    return value
 
 
 def _suggest(word: str, known: list[str]) -> str:
@@ -180,5 +160,5 @@ def _suggest(word: str, known: list[str]) -> str:
 def _suggest_section(key: str) -> str:
     """Return the end of a message that says where the setting `key` belongs, or an empty string if it is unknown."""
     key = key.lower().replace("-", "_")
-    places = [place for name, place in LOCATIONS.items() if key in (name, place.partition(" ")[2])]
+    places = [setting.location for setting in SETTINGS.values() if key in (setting.name, setting.key)]
     return f"; did you mean {' or '.join(places)}?" if places else ""

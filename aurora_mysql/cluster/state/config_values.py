@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import codecs
+import ipaddress
 import os
 import re
 import tomllib
 import unicodedata
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.errors import ConfigError
+
+#: The value of a setting.
+Value = bool | int | float | str | Path
 
 _BYTE_ORDER_MARKS = {
     codecs.BOM_UTF8: "utf-8-sig",
@@ -72,7 +75,7 @@ def read_text(path: Path) -> str:
     return text.replace("\r\n", "\n")
 
 
-def read_document(path: Path) -> dict[str, Any]:
+def read_document(path: Path) -> dict[str, object]:
     """Parse the TOML file at `path`.
 
     Raises:
@@ -105,7 +108,7 @@ def unit_of(setting: str) -> str:
     return "bytes" if "_bytes" in setting else "s" if setting.endswith("_s") else ""
 
 
-def convert_value(value: Any, default: Any, unit: str, where: str) -> Any:
+def convert_value(value: object, default: Value, unit: str, where: str) -> Value:
     """Convert a TOML value to the type of `default`. Numbers and booleans may be in quotes.
 
     Raises:
@@ -127,7 +130,7 @@ def convert_value(value: Any, default: Any, unit: str, where: str) -> Any:
     raise ConfigError(f"{where} must be a string, not {value!r}")
 
 
-def convert_parameter(value: Any, default: Any) -> Any:
+def convert_parameter(value: object, default: Value) -> object:
     """Convert the forms that Aurora's parameters also take: 0 or 1 for a Boolean, and an array for a list."""
     if isinstance(default, bool) and value in (0, 1, "0", "1"):
         return value in (1, "1")
@@ -136,7 +139,7 @@ def convert_parameter(value: Any, default: Any) -> Any:
     return value
 
 
-def _convert_number(value: Any, kind: type[int | float], unit: str, where: str) -> float:
+def _convert_number(value: object, kind: type[int | float], unit: str, where: str) -> float:
     if isinstance(value, str) and unit:
         amount = parse_amount(value, unit)
         if amount is None:
@@ -149,7 +152,7 @@ def _convert_number(value: Any, kind: type[int | float], unit: str, where: str) 
     raise ConfigError(f"{where} must be {'a number' if kind is float else 'a whole number'}, not {value!r}")
 
 
-def find_warning(setting: str, value: Any) -> str:
+def find_warning(setting: str, value: object) -> str:
     """Return a warning about a value that is valid but probably not what was meant, or an empty string."""
     if not isinstance(value, str):
         return ""
@@ -159,6 +162,19 @@ def find_warning(setting: str, value: Any) -> str:
         advice = "; use password_env or password_file" if setting == "admin_password" else ""
         return f"is used literally: environment variables are not expanded in it{advice}"
     return ""
+
+
+def normalize_host(text: str) -> str:
+    """Return the IP address for "localhost", and any other host without its surrounding spaces."""
+    return "127.0.0.1" if text.strip().lower() == "localhost" else text.strip()
+
+
+def check_address(name: str, address: str) -> None:
+    """Raise ConfigError unless the value of the setting `name` is an IP address."""
+    try:
+        ipaddress.ip_address(address)
+    except ValueError:
+        raise ConfigError(f"{name} is {address!r}; it must be an IP address of this machine") from None
 
 
 def format_amount(value: float, unit: str) -> str:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NotRequired, TypedDict
 
+from aurora_mysql.cluster.state.config import SETTINGS
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.group_parameters import PARAMETERS, ParameterEntry, ParameterSettings, ParameterValue
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings, SettingsName
@@ -24,10 +25,7 @@ from aurora_mysql.util.durable_files import write_durably
 
 _EXPORTED_FILE = "guards.json"
 #: By field of ClusterConfig, the guard's place in the configuration file.
-_CONFIGURED = {
-    "require_secure_transport": "[tls] require_secure_transport",
-    "server_audit_logging": "[logs] server_audit_logging",
-}
+_CONFIGURED = {name: setting.location for name, setting in SETTINGS.items() if setting.options.get("is_guard")}
 
 
 class StoredGuards(TypedDict):

@@ -42,7 +42,7 @@ class ManagedSettings:
     @overload
     def read(self, name: str) -> Any: ...
     def read(self, name: str) -> Any:
-        """Return one file's content, or None if the manager has not set it. Raises ConfigError if the file is damaged."""
+        """Return one file's content, or None if there is no such file. Raises ConfigError if it is damaged."""
         text = read_sealed(self._directory / name, self._root)
         return None if text is None else dict(json.loads(text))
 

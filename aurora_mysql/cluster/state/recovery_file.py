@@ -10,10 +10,9 @@ import base64
 import json
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypedDict
+from typing import Any, TypedDict
 
 from aurora_mysql.cluster.state.cluster_key import make_key, open_keyrings
-from aurora_mysql.cluster.state.config import ConfigDocument
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import Guards, StoredGuards, parse_guards, read_guards
 from aurora_mysql.cluster.state.manager_dir import ManagerContent, ManagerDir
@@ -117,7 +116,7 @@ class RecoveryUploader:
         return document
 
 
-def _read_config(directory: DataDir) -> ConfigDocument:
+def _read_config(directory: DataDir) -> dict[str, Any]:
     path = directory.run / "config.json"
     try:
         return dict(json.loads(path.read_text()))

@@ -7,30 +7,19 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from aurora_mysql.cluster.state import security_groups
-from aurora_mysql.cluster.state.config import SECTIONS
+from aurora_mysql.cluster.state.config import SECTIONS, SETTINGS
 
 #: In a data directory, this file takes the place of the default configuration file.
 RESTORED_CONFIG = "restored.toml"
 
-#: The restored cluster has its own directory, keyring and chunk store, and is alone on its machine.
-_OMITTED_SECTIONS = ("chunk_store", "machines")
-_OMITTED_FIELDS = (
-    "data_dir",
-    "encrypted",
-    "encryption_key",
-    "admin_password_file",
-    "admin_password_env",
-    "cluster_backups",
-)
-
 
 def format_settings(config: Mapping[str, Any]) -> str:
     """Return the TOML for the explicit settings in `config`, which is a result of `ClusterConfig.to_json`."""
-    explicit = (set(config.get("said", ())) & config.keys()) - set(_OMITTED_FIELDS)
+    explicit = set(config.get("said", ())) & config.keys()
     tables = []
     for section, keys in SECTIONS.items():
-        values = [(key, config[name]) for key, name in keys.items() if name in explicit]
-        if values and section not in _OMITTED_SECTIONS:
+        values = [(key, config[name]) for key, name in keys.items() if name in explicit and SETTINGS[name].is_restored]
+        if values:
             tables.append(_format_table(f"[{section}]", values))
     for spec in config.get("instances", ()):
         tables.append(_format_table("[[instance]]", [(key, spec[key]) for key in ("id", "host", "port", "tier")]))
@@ -40,7 +29,7 @@ def format_settings(config: Mapping[str, Any]) -> str:
     return "\n".join(tables)
 
 
-def _format_table(header: str, values: Iterable[tuple[str, Any]]) -> str:
+def _format_table(header: str, values: Iterable[tuple[str, object]]) -> str:
     # JSON spells strings, numbers, booleans and lists as TOML does, except that it leaves DEL unescaped.
     lines = (f"{key} = {json.dumps(value, ensure_ascii=False)}\n" for key, value in values)
     return f"{header}\n{''.join(lines)}".replace("\x7f", "\\u007f")

@@ -1,0 +1,74 @@
+"""Normalize and check the settings that are strings with a syntax of their own. The checks raise ConfigError."""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+import re
+
+from aurora_mysql.cluster.state.etcd_urls import parse_etcd_urls
+from aurora_mysql.errors import ConfigError
+from aurora_mysql.sql.context.variables.log_variables import (
+    AUDIT_EVENTS,
+    LOG_NAMES,
+    split_list,
+    try_normalize_audit_events,
+)
+from aurora_mysql.util.unix_sockets import MAX_PATH_BYTES
+
+_RESERVED_NETWORKS = tuple(map(ipaddress.IPv4Network, ("0.0.0.0/8", "127.0.0.0/16", "224.0.0.0/3")))
+
+
+def normalize_log_level(text: str) -> str:
+    return "WARNING" if text.strip().upper() == "WARN" else text.strip().upper()
+
+
+def normalize_zone(text: str) -> str:
+    return text if text == "." else text.strip().lower().removesuffix(".")
+
+
+def redact_etcd_urls(text: str) -> str:
+    return ",".join(map(str, parse_etcd_urls(text)))
+
+
+def check_log_level(text: str) -> None:
+    if text not in ("DEBUG", "INFO", "WARNING", "ERROR"):
+        raise ConfigError(f"log_level is {text!r}; it must be DEBUG, INFO, WARNING or ERROR")
+
+
+def check_socket(text: str) -> None:
+    if len(os.fsencode(text)) > MAX_PATH_BYTES:
+        raise ConfigError(f"[endpoints] socket is {text}; its path may have {MAX_PATH_BYTES} bytes at most")
+
+
+def check_plugin(text: str) -> None:
+    if text not in ("caching_sha2_password", "mysql_native_password"):
+        raise ConfigError(f"default_authentication_plugin {text!r} is not known")
+
+
+def check_audit_events(text: str) -> None:
+    if try_normalize_audit_events(text) is None:
+        raise ConfigError(f"[logs] server_audit_events may list only {', '.join(AUDIT_EVENTS)}")
+
+
+def check_log_names(text: str) -> None:
+    if not set(split_list(text)) <= set(LOG_NAMES):
+        raise ConfigError(f"[cloudwatch] exports may list only {', '.join(LOG_NAMES)}")
+
+
+def check_region(text: str) -> None:
+    if not re.fullmatch(r"[a-z0-9-]{1,32}", text):
+        raise ConfigError(f"[manager] region is {text!r}; it must be a name such as us-east-1")
+
+
+def check_cluster_network(text: str) -> None:
+    if not text:
+        return
+    try:
+        network = ipaddress.IPv4Network(text)
+    except ValueError as error:
+        raise ConfigError(f"[manager] cluster_network must be a range such as 10.78.0.0/24: {error}") from None
+    if not 16 <= network.prefixlen <= 28 or any(map(network.overlaps, _RESERVED_NETWORKS)):
+        raise ConfigError(
+            f"[manager] cluster_network is {text}; it must be a /16 to /28 of unicast addresses outside 127.0.0.0/16"
+        )
