@@ -6,7 +6,7 @@ directory without one is an incomplete export.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from pathlib import Path
 
 from aurora_mysql.errors import StorageError
@@ -20,7 +20,7 @@ MANIFEST_FILE = "manifest.json"
 
 
 def export_snapshot(
-    store: CheckpointStore,
+    source: ChunkStore,
     snapshot: Checkpoint,
     keyrings: Keyrings,
     directory: Path,
@@ -31,16 +31,11 @@ def export_snapshot(
     Raises:
         StorageError: if a chunk is lost or a write fails. The directory has no manifest then.
     """
-    copy_chunks(store.chunks, snapshot.all_chunks, directory, progress)
-    finish_export(snapshot, keyrings, directory)
-
-
-def copy_chunks(source: ChunkStore, names: Iterable[str], directory: Path, progress: Callable[[int], None]) -> None:
-    """Verify the chunks and copy them into an export. Raises StorageError."""
     target = ChunkStore([LocalBlobStore(directory)])
-    for name in dict.fromkeys(names):
+    for name in dict.fromkeys(snapshot.all_chunks):
         target.copy_from(source, name)
         progress(1)
+    finish_export(snapshot, keyrings, directory)
 
 
 def finish_export(snapshot: Checkpoint, keyrings: Keyrings, directory: Path) -> None:

@@ -113,7 +113,7 @@ def plan_tables(past: Catalog, present: Catalog) -> TablePlan:
     return TablePlan(tuple(kept), tuple(missing), tuple(surplus))
 
 
-def _layout(table: Table) -> Any:
+def _layout(table: Table) -> object:
     """Return the parts of a definition that determine the row format and row identity."""
     return ([(c.name, duckdb_type(c.type), c.type.collation) for c in table.columns], table.key_columns)
 

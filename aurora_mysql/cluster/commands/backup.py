@@ -13,26 +13,22 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
-from aurora_mysql.backup.export import export_snapshot, import_snapshot, is_export, open_export
-from aurora_mysql.backup.history import BackupHistory, RestorePoint
-from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory, prepare_directory
+from aurora_mysql.backup.export import import_snapshot, is_export, open_export
+from aurora_mysql.backup.history import BackupHistory
+from aurora_mysql.backup.new_cluster import CreatedCluster, prepare_directory
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.times import format_instant, is_time_of_day, parse_instant
 from aurora_mysql.cluster.commands.bucket import add_bucket_options, has_bucket_options, restore_from_bucket
 from aurora_mysql.cluster.commands.status import format_size
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor, add_action
+from aurora_mysql.cluster.process.instance_rpc import WriterRpc
 from aurora_mysql.cluster.process.rpc import ControlError
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
+from aurora_mysql.cluster.state import snapshots
 from aurora_mysql.cluster.state.api_snapshots import ApiSnapshot, read_api_snapshots
-from aurora_mysql.cluster.state.cluster_key import (
-    NewClusterKey,
-    key_for_new_cluster,
-    make_key,
-    open_keyrings,
-    unlock_cluster,
-    unlock_root,
-)
+from aurora_mysql.cluster.state.cluster_key import open_keyrings, unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import (
@@ -43,21 +39,13 @@ from aurora_mysql.cluster.state.guards import (
     load_guards,
     read_guards,
     save_guards,
-    write_guards,
 )
 from aurora_mysql.cluster.state.managed_overrides import BACKUP, apply_backup_windows
 from aurora_mysql.cluster.state.managed_settings import ManagedSettings
-from aurora_mysql.cluster.state.restored_dir import finish_restored_dir, read_initial_password
-from aurora_mysql.errors import ConfigError, KeyUnavailableError, StorageError
-from aurora_mysql.storage.checkpoints.references import read_every_snapshot
+from aurora_mysql.errors import ConfigError, KeyUnavailableError
 from aurora_mysql.storage.checkpoints.store import Checkpoint, CheckpointStore
-from aurora_mysql.storage.chunks.codec import ChunkCodec, codec_for
-from aurora_mysql.storage.chunks.keyrings import Keyrings
-from aurora_mysql.storage.chunks.store import ChunkStore
 from aurora_mysql.util import path_checks
 
-#: Sends a request to the running supervisor.
-CallSupervisor = Callable[..., Any]
 LoadConfig = Callable[[argparse.Namespace], ClusterConfig]
 AddCommand = Callable[..., argparse.ArgumentParser]
 
@@ -77,7 +65,7 @@ class BackupCommands:
         snapshot = command("snapshot", None, "Create, list, restore, delete, export and import snapshots.")
         actions = snapshot.add_subparsers(required=True, metavar="ACTION")
 
-        def action(name: str, run: Any, text: str) -> argparse.ArgumentParser:
+        def action(name: str, run: Callable[[argparse.Namespace], int], text: str) -> argparse.ArgumentParser:
             return add_action(actions, name, text, run)
 
         create = action("create", self.create, "Take a snapshot. It is kept until you delete it.")
@@ -101,6 +89,7 @@ class BackupCommands:
         copy.add_argument("--encrypted", action="store_true", help="encrypt the copy (needs --key)")
         _add_key_options(copy)
         export = action("export", self.export, "Export a snapshot to a directory that you can copy off-site.")
+        export.set_defaults(source_key=None)
         export.add_argument("name", help="snapshot to export")
         export.add_argument("directory", type=Path, help="new directory to export to")
         importing = action("import", self.import_, "Import an exported snapshot into this cluster.")
@@ -108,6 +97,7 @@ class BackupCommands:
         importing.add_argument("--name", help="import the snapshot under this name (default: its original name)")
 
         clone = command("clone", self.clone, "Create a copy-on-write clone of the cluster's current data.")
+        clone.set_defaults(key=None, source_key=None)
         _add_target_options(clone)
         back = command("backtrack", self.backtrack, "Rewind the running cluster to an earlier time, or undo a rewind.")
         back.add_argument("--to", required=True, metavar="TIME", help=_TIME_HELP)
@@ -129,26 +119,23 @@ class BackupCommands:
         _, history = self.open_history(options)
         name = options.name or time.strftime("snapshot-%Y%m%d-%H%M%S", time.gmtime())
         history.store.check_new_name(name)
-        with history.at(None) as state:
-            progress = Progress("snapshot", 0, unit="MiB of redo")
-            snapshot = history.store.add_snapshot(
-                name, state.base, _with_progress(state.redo_chunks(), progress), _end_position_getter(state)
-            )
-            progress.finish()
+        progress = Progress("snapshot", 0, unit="MiB of redo")
+        snapshot = snapshots.take_snapshot(history, name, None, progress.add)
+        progress.finish()
         print(f"snapshot {name}: LSN {snapshot.lsn}, last commit {format_instant(snapshot.time_us)}")
         return 0
 
     def list(self, options: argparse.Namespace) -> int:
         directory, history = self.open_history(options, offline=True)
-        snapshots = {snapshot.name: snapshot for snapshot in history.store.snapshots()}
+        named = {snapshot.name: snapshot for snapshot in history.store.snapshots()}
         for identifier, known in self._read_api_snapshots(options, directory).items():
-            if identifier in snapshots:
+            if identifier in named:
                 continue  # the name resolves to the cluster's own snapshot, so the other shows its stored name
-            if known.stored_name in snapshots:
-                snapshots[identifier] = snapshots.pop(known.stored_name)
+            if known.stored_name in named:
+                named[identifier] = named.pop(known.stored_name)
             elif known.path is not None and is_export(known.path):
-                snapshots[identifier] = open_export(known.path)[0]
-        documents = [_snapshot_to_json(name, snapshots[name]) for name in sorted(snapshots)]
+                named[identifier] = open_export(known.path)[0]
+        documents = [_snapshot_to_json(name, named[name]) for name in sorted(named)]
         if options.json:
             print(json.dumps(documents, indent=2))
             return 0
@@ -161,17 +148,13 @@ class BackupCommands:
 
     def delete(self, options: argparse.Namespace) -> int:
         directory, history = self.open_history(options, offline=True)
-        store, keyrings = history.store, open_keyrings(directory)
+        store = history.store
         known = self._read_api_snapshots(options, directory)
         if options.name in [one.stored_name for one in known.values()] or self.find_api_snapshot(
             options, directory, store
         ):
             raise ConfigError(f"the API has taken the snapshot {options.name}, so only the API deletes it")
-        root_id = store.snapshot(options.name).root
-        freed_chunks = store.delete_snapshot(options.name)
-        save_guards(get_imported_path(directory, options.name), None)
-        if root_id not in ("", directory.load().root_key_id) and not _may_need_key(store, root_id):
-            keyrings.remove(root_id)
+        freed_chunks = snapshots.delete_snapshot(directory, store, options.name, _warn)
         print(f"snapshot {options.name} deleted, {freed_chunks} chunk files freed")
         return 0
 
@@ -186,40 +169,25 @@ class BackupCommands:
             if (known := self.find_api_snapshot(options, directory, history.store)) is not None:
                 options.name, options.source = known.stored_name, None if known.stored_name else known.path
         if options.source is not None:
-            snapshot, chunks = open_export(options.source)
-            key, codec = _resolve_keys(options, Keyrings([options.source]), snapshot, target)
-            guards = _select_guards(options, load_guards(get_exported_path(options.source)) or _UNRECORDED)
-            # An export has no source cluster to take the cluster name and password from.
-            return self._create_cluster(
-                "", "aurora", chunks.with_codec(codec), snapshot, target, key, guards, share=not options.copy
-            )
-        snapshot = history.store.snapshot(options.name)
-        key, codec = _resolve_keys(options, open_keyrings(directory), snapshot, target)
-        with history.store.pin(lambda _: snapshot):
-            chunks, state = history.store.chunks.with_codec(codec), directory.load()
+            export = snapshots.ExportedSnapshot(options.source, options.source_key or "")
+            with export.open() as opened:
+                # An export has no source cluster to take the cluster name and password from.
+                return _create_cluster(options, opened.decrypt(), target, "aurora", "", export.read_guards())
+        with _to_stored(options, directory, options.name).open() as opened:
+            source, state = opened.decrypt(), directory.load()
             try:
                 root = unlock_cluster(directory, state, key=self._load_config(options).encryption_key)
-                password = read_initial_password(directory, root)
+                password = directory.read_initial_password(root)
             except KeyUnavailableError as error:
                 # The snapshot's key is enough: the snapshot contains the accounts and their passwords.
                 print(f"the administrator's initial password was not copied: {error}", file=sys.stderr)
                 password = ""
-            guards = _select_guards(options, self._find_snapshot_guards(options, directory))
-            return self._create_cluster(
-                password,
-                state.name,
-                chunks,
-                snapshot,
-                target,
-                key,
-                guards,
-                share=not options.copy,
-                source=history.store,
-            )
+            guards = self._find_snapshot_guards(options, directory)
+            return _create_cluster(options, source, target, state.name, password, guards)
 
     def copy(self, options: argparse.Namespace) -> int:
         directory, history = self.open_history(options, offline=True)
-        store, keyrings = history.store, open_keyrings(directory)
+        store = history.store
         snapshot = self._find_stored(options, directory, store)
         store.check_new_name(options.new_name)
         if options.source_key and not (snapshot.root and options.key):
@@ -229,15 +197,8 @@ class BackupCommands:
         if not options.key and (snapshot.root or not options.encrypted):
             store.import_snapshot(snapshot, store.chunks, options.new_name, progress.add)
         else:
-            source = unlock_root(keyrings, snapshot.root, key=options.source_key or "") if snapshot.root else None
-            root, keyring = make_key(directory.root, options.key or "")
-            keyrings.add(keyring)
-            try:
-                with store.pin(lambda _: snapshot):
-                    store.copy_snapshot(snapshot, options.new_name, codec_for(source), codec_for(root), progress.add)
-            except BaseException:
-                keyrings.remove(root.id)
-                raise
+            with _to_stored(options, directory, snapshot.name).open() as opened:
+                snapshots.copy_with_new_key(directory, store, opened, options.new_name, options.key or "", progress.add)
         progress.finish()
         save_guards(get_imported_path(directory, options.new_name), imported)
         encryption_note = f", encrypted with {options.key}" if options.key else ""
@@ -249,10 +210,9 @@ class BackupCommands:
         snapshot = self._find_stored(options, directory, history.store)
         guards = self._find_snapshot_guards(options, directory)
         prepare_directory(options.directory)
-        save_guards(get_exported_path(options.directory), guards)
-        with history.store.pin(lambda _: snapshot):
+        with _to_stored(options, directory, snapshot.name).open() as opened:
             progress = Progress("export", len(set(snapshot.all_chunks)), unit="chunks")
-            export_snapshot(history.store, snapshot, open_keyrings(directory), options.directory, progress.add)
+            snapshots.write_export(opened, guards, snapshot.name, options.directory, progress.add)
             progress.finish()
         print(f"snapshot {options.name} exported to {options.directory}")
         _warn_of_omitted(guards)
@@ -276,10 +236,10 @@ class BackupCommands:
         until_us = _parse_target_time(options.to, time.time_ns() // 1000)
         # The writer may be in another time zone. It resolves relative times itself, because commits use its clock.
         to = format_instant(until_us) if is_time_of_day(options.to) else options.to
-        self._call_supervisor(options, "backtrack", to=to)
+        self._call_supervisor(options, WriterRpc.backtrack(to=to))
         last_phase, printed_s = "", 0.0
         while True:
-            state = self._call_supervisor(options, "backtrack_state")
+            state = self._call_supervisor(options, WriterRpc.backtrack_state())
             if state is None:
                 raise ControlError("the writer changed; check the old writer's log to see if the backtrack committed")
             if state["state"] == "failed":
@@ -303,8 +263,7 @@ class BackupCommands:
     def clone(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
         directory, history = self.open_history(options)
-        with history.at(None) as state:
-            return self._create_from_history(options, directory, history, state, target, is_clone=True)
+        return _create_from_history(options, directory, history, None, target)
 
     def restore(self, options: argparse.Namespace) -> int:
         target = _resolve_target(options)
@@ -325,77 +284,7 @@ class BackupCommands:
         begin_us = now_us - round(config.backup_retention_s * 1e6)
         if until_us < begin_us:
             raise ConfigError(f"the earliest restorable time is {format_instant(begin_us)} (backup_retention_s)")
-        with history.at(until_us) as state:
-            return self._create_from_history(options, directory, history, state, target, new_key=options.key or "")
-
-    def _create_from_history(
-        self,
-        options: argparse.Namespace,
-        directory: DataDir,
-        history: BackupHistory,
-        state: RestorePoint,
-        target: Path,
-        *,
-        is_clone: bool = False,
-        new_key: str = "",
-    ) -> int:
-        key = key_for_new_cluster(open_keyrings(directory), history.key, target, key=new_key)
-        name, chunks = directory.load().name, history.store.chunks
-        password = read_initial_password(directory, history.key)
-        guards = _select_guards(options, read_guards(directory, history.key))
-        return self._create_cluster(
-            password,
-            name,
-            chunks,
-            state.base,
-            target,
-            key,
-            guards,
-            state=state,
-            share=not options.copy,
-            source=history.store,
-            is_clone=is_clone,
-        )
-
-    def _create_cluster(
-        self,
-        password: str,
-        name: str,
-        chunks: ChunkStore,
-        base: Checkpoint,
-        target: Path,
-        key: NewClusterKey,
-        guards: Guards,
-        *,
-        share: bool,
-        state: RestorePoint | None = None,
-        source: CheckpointStore | None = None,
-        is_clone: bool = False,
-    ) -> int:
-        """Create the cluster. `source` is the store of `chunks`, unless they are an export's."""
-        began_s = time.monotonic()
-        progress = Progress("clone" if is_clone else "restore", len(set(base.all_chunks)), unit="chunks")
-        with filling_directory(target):
-            created = create_from_checkpoint(
-                target,
-                chunks,
-                base,
-                state.redo_chunks() if state is not None else None,
-                _end_position_getter(state) if state is not None else lambda: (base.lsn, base.time_us),
-                share=share,
-                progress=progress.add,
-                root=key.root,
-                reencrypt=key.reencrypt,
-                origin=source,
-            )
-        write_guards(DataDir(target), key.root, guards)
-        finish_restored_dir(DataDir(target), created.cluster_id, name, password, key)
-        progress.finish()
-        _warn_of_omitted(guards)
-        for text in guards.describe_kept():
-            print(f"kept: {text}")
-        _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=is_clone and share)
-        return 0
+        return _create_from_history(options, directory, history, until_us, target)
 
     # -- helpers ------------------------------------------------------------------------------------------------
 
@@ -403,7 +292,7 @@ class BackupCommands:
         try:
             return read_api_snapshots(directory, self._load_config(options).encryption_key)
         except KeyUnavailableError as error:
-            print(f"aurora-mysql: warning: the API's snapshots show their stored names: {error}", file=sys.stderr)
+            _warn(f"the API's snapshots show their stored names: {error}")
             return {}
 
     def find_api_snapshot(
@@ -423,14 +312,8 @@ class BackupCommands:
         return store.snapshot(known.stored_name)
 
     def _find_snapshot_guards(self, options: argparse.Namespace, directory: DataDir) -> Guards:
-        """Return the guards that an imported snapshot came with, or else the cluster's current ones."""
-        if (imported := load_guards(get_imported_path(directory, options.name))) is not None:
-            return imported
-        key = getattr(options, "source_key", None) or self._load_config(options).encryption_key
-        try:
-            return read_guards(directory, unlock_cluster(directory, directory.load(), key=key))
-        except KeyUnavailableError:  # a snapshot needs at most its own key
-            return Guards(omitted=["security groups and parameters, which can't be read without the cluster's key"])
+        key = options.source_key or self._load_config(options).encryption_key
+        return snapshots.find_snapshot_guards(directory, options.name, key)
 
     def open_history(self, options: argparse.Namespace, *, offline: bool = False) -> tuple[DataDir, BackupHistory]:
         """Open the backup history. With `offline`, neither unlock the key nor ask the writer for its VDL."""
@@ -440,7 +323,7 @@ class BackupCommands:
         key = None if offline else unlock_cluster(directory, state, key=config.encryption_key)
         vdl: int | None = None
         if not offline and directory.find_process("supervisor") is not None:
-            volume = self._call_supervisor(options, "status")["volume"]
+            volume = self._call_supervisor(options, SupervisorRpc.status())["volume"]
             if volume is None:
                 raise ControlError("the cluster has no writer now; try again")
             vdl = int(volume["vdl"])
@@ -472,28 +355,56 @@ def join_relative_times(arguments: list[str]) -> list[str]:
     return joined
 
 
-def _may_need_key(store: CheckpointStore, root_id: str) -> bool:
-    """Return True unless every snapshot was read, and none is encrypted with the root key."""
-    try:
-        return any(snapshot.root == root_id for snapshot in read_every_snapshot(store.manifests, store.record))
-    except StorageError as error:
-        print(f"aurora-mysql: warning: the snapshot's keyring is kept: {error}", file=sys.stderr)
-        return True
+def _to_stored(options: argparse.Namespace, directory: DataDir, name: str) -> snapshots.StoredSnapshot:
+    return snapshots.StoredSnapshot(snapshots.SourceCluster(directory, None, options.source_key or ""), name)
+
+
+def _create_from_history(
+    options: argparse.Namespace, directory: DataDir, history: BackupHistory, until_us: int | None, target: Path
+) -> int:
+    """Restore the state at `until_us`, or for None clone the current one."""
+    with snapshots.open_point_in_time(directory, history, until_us) as source:
+        name, password = directory.load().name, directory.read_initial_password(history.key)
+        guards = read_guards(directory, history.key)
+        return _create_cluster(options, source, target, name, password, guards, is_clone=until_us is None)
+
+
+def _create_cluster(
+    options: argparse.Namespace,
+    source: snapshots.SourceState,
+    target: Path,
+    name: str,
+    password: str,
+    guards: Guards | None,
+    *,
+    is_clone: bool = False,
+) -> int:
+    """Create the cluster, and print what it has and lacks. `guards` is None for an export that records none."""
+    began_s, guards = time.monotonic(), guards or _UNRECORDED
+    if options.no_guards:
+        guards = guards.drop_all()
+    new = snapshots.NewCluster(
+        DataDir(target),
+        name,
+        password=password,
+        guards=guards,
+        new_key=options.key or "",
+        source_key=options.source_key or "",
+        share=not options.copy,
+    )
+    progress = Progress("clone" if is_clone else "restore", len(set(source.base.all_chunks)), unit="chunks")
+    created = snapshots.create_cluster(source, new, progress.add)
+    progress.finish()
+    _warn_of_omitted(guards)
+    for text in guards.describe_kept():
+        print(f"kept: {text}")
+    _print_new_cluster(created, target, time.monotonic() - began_s, share_requested=is_clone and new.share)
+    return 0
 
 
 def _add_key_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--key", help="re-encrypt with this key: local:/path or kms:...")
     parser.add_argument("--source-key", help="current location of the snapshot's key, if it has moved")
-
-
-def _resolve_keys(
-    options: argparse.Namespace, keyrings: Keyrings, snapshot: Checkpoint, target: Path
-) -> tuple[NewClusterKey, ChunkCodec]:
-    """Return the new cluster's key, and the codec that reads the snapshot's chunks."""
-    source_key = options.source_key or ""
-    source = unlock_root(keyrings, snapshot.root, key=source_key) if snapshot.root else None
-    key = key_for_new_cluster(keyrings, source, target, key=options.key or "", source_key=source_key)
-    return key, codec_for(source)
 
 
 def _add_target_options(parser: argparse.ArgumentParser) -> None:
@@ -507,13 +418,13 @@ def _add_target_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--copy", action="store_true", help=text)
 
 
-def _select_guards(options: argparse.Namespace, guards: Guards) -> Guards:
-    return guards.drop_all() if options.no_guards else guards
+def _warn(text: str) -> None:
+    print(f"aurora-mysql: warning: {text}", file=sys.stderr)
 
 
 def _warn_of_omitted(guards: Guards) -> None:
     for text in guards.omitted:
-        print(f"aurora-mysql: warning: not copied: {text}", file=sys.stderr)
+        _warn(f"not copied: {text}")
 
 
 def _resolve_target(options: argparse.Namespace) -> Path:
@@ -526,17 +437,19 @@ def _resolve_target(options: argparse.Namespace) -> Path:
     return target
 
 
-def _end_position_getter(state: RestorePoint) -> Callable[[], tuple[int, int]]:
-    return lambda: (state.lsn, state.time_us)
+class _ListedSnapshot(TypedDict):
+    """This is an entry of `snapshot list --json`."""
+
+    name: str
+    lsn: int
+    time: str
+    created: str
+    cluster_id: str
+    file_bytes: int
+    redo_bytes: int
 
 
-def _with_progress(blocks: Any, progress: Progress) -> Any:
-    for block in blocks:
-        yield block
-        progress.add()
-
-
-def _snapshot_to_json(name: str, snapshot: Checkpoint) -> dict[str, Any]:
+def _snapshot_to_json(name: str, snapshot: Checkpoint) -> _ListedSnapshot:
     return {
         "name": name,
         "lsn": snapshot.lsn,

@@ -10,7 +10,6 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.backup.history import TimeNotRetainedError
 from aurora_mysql.backup.survey import list_damage
@@ -53,7 +52,7 @@ class BackupVerifyCommand:
         is_latest = options.to is None or options.to.strip().lower() == "now"
         until_us = None if is_latest else parse_instant(options.to, time.time_ns() // 1000)
         backend, moved_key, problems = self._find_bucket(options)
-        results: list[dict[str, Any]] = []
+        results: list[dict[str, str | int | None]] = []
         with _make_directory(options.temp_dir) as temporary:
             source = BucketSource(backend, Path(temporary), moved_key)
             problems += list_damage(source.store, has_archive=source.has_archive)

@@ -7,30 +7,28 @@ import importlib
 import sys
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.backup.history import BackupHistory
-from aurora_mysql.backup.new_cluster import CreatedCluster, create_from_checkpoint, filling_directory
+from aurora_mysql.backup.new_cluster import CreatedCluster
 from aurora_mysql.backup.progress import Progress
 from aurora_mysql.backup.reclaim import delete_foreign_objects, find_foreign_objects
 from aurora_mysql.backup.times import format_instant
 from aurora_mysql.cluster.commands.manager_state import TRANSFER_MODULE
-from aurora_mysql.cluster.commands.subcommands import add_action
+from aurora_mysql.cluster.commands.subcommands import CallSupervisor, add_action
+from aurora_mysql.cluster.process.supervisor_rpc import SupervisorRpc
 from aurora_mysql.cluster.state.bucket_source import BucketSource
-from aurora_mysql.cluster.state.cluster_key import key_for_new_cluster, unlock_cluster
+from aurora_mysql.cluster.state.cluster_key import unlock_cluster
 from aurora_mysql.cluster.state.config import ClusterConfig
 from aurora_mysql.cluster.state.config_checks import check_backup_bucket
 from aurora_mysql.cluster.state.data_dir import DataDir
-from aurora_mysql.cluster.state.guards import write_guards
 from aurora_mysql.cluster.state.recovery_file import RecoveredState, RecoveryUploader
 from aurora_mysql.cluster.state.restored_config import RESTORED_CONFIG, format_settings
-from aurora_mysql.cluster.state.restored_dir import finish_restored_dir
+from aurora_mysql.cluster.state.snapshots import NewCluster, SourceState, create_cluster
 from aurora_mysql.encryption.root_key import RootKey
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
 from aurora_mysql.storage.checkpoints.relocation import Relocation
 from aurora_mysql.storage.checkpoints.store import CheckpointStore
-from aurora_mysql.util.durable_files import write_durably
 
 _OPTIONS = ("endpoint", "region", "allow_http", "credentials_file", "ca")
 
@@ -60,7 +58,7 @@ def to_backend(url: str, options: argparse.Namespace) -> ChunkBackend:
 class BucketCommands:
     """The `bucket` command. `ask` sends a request to the supervisor."""
 
-    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], ask: Callable[..., Any]) -> None:
+    def __init__(self, load_config: Callable[[argparse.Namespace], ClusterConfig], ask: CallSupervisor) -> None:
         self._load_config, self._call_supervisor = load_config, ask
 
     def add_to(self, command: Callable[..., argparse.ArgumentParser]) -> None:
@@ -87,7 +85,7 @@ class BucketCommands:
         progress = Progress("move", 0, unit="objects")
         relocation = Relocation(store, backend, progress.add)
         relocation.check_destination()
-        self._call_supervisor(options, "claim_bucket", backend=backend.to_json())
+        self._call_supervisor(options, SupervisorRpc.claim_bucket(backend=backend.to_json()))
         relocation.run()
         progress.finish()
         upload_recovery_file(directory, root, backend)
@@ -134,33 +132,28 @@ def restore_from_bucket(options: argparse.Namespace, target: Path, until_us: int
     source_key = options.source_key or ""
     source = BucketSource(to_backend(options.source, options), target, source_key)
     opened = source.open(options.snapshot, until_us)
-    file, recovered, store, point, base = source.file, source.recovered, opened.store, opened.point, opened.point.base
-    moved_key = source_key if opened.root else ""
-    key = key_for_new_cluster(opened.keyring, opened.root, target, key=options.key or "", source_key=moved_key)
-    progress = Progress("restore", len(set(base.all_chunks)), unit="chunks")
-    with filling_directory(target):
-        created = create_from_checkpoint(
-            target,
-            store.chunks,
-            base,
-            point.redo_chunks() if options.snapshot is None else None,
-            lambda: (point.lsn, point.time_us),
-            share=not options.copy,
-            progress=progress.add,
-            root=key.root,
-            reencrypt=key.reencrypt,
-            origin=store,
-        )
-    progress.finish()
+    file, recovered, store, point = source.file, source.recovered, opened.store, opened.point
     if options.no_guards:
         recovered = RecoveredState(recovered.guards.drop_all(), password=recovered.password)
-    directory = DataDir(target)
-    write_guards(directory, key.root, recovered.guards)
+    directory, toml = DataDir(target), recovered.toml
     # Without its other settings, the cluster still needs its name, which `start` compares with the configuration's.
-    toml = recovered.toml or format_settings({"said": ["name"], "name": file.name})
-    if recovered.toml or file.name != ClusterConfig().name:
-        write_durably(target / RESTORED_CONFIG, toml.encode(), mode=0o600)
-    finish_restored_dir(directory, created.cluster_id, file.name, recovered.password, key)
+    if not toml and file.name != ClusterConfig().name:
+        toml = format_settings({"said": ["name"], "name": file.name})
+    new = NewCluster(
+        directory,
+        file.name,
+        password=recovered.password,
+        guards=recovered.guards,
+        toml=toml,
+        new_key=options.key or "",
+        source_key=source_key if opened.root else "",
+        share=not options.copy,
+    )
+    redo = point if options.snapshot is None else None
+    state = SourceState(point.base, store.chunks, opened.keyring, opened.root, store, redo)
+    progress = Progress("restore", len(set(point.base.all_chunks)), unit="chunks")
+    created = create_cluster(state, new, progress.add)
+    progress.finish()
     omitted = list(recovered.guards.omitted)
     if recovered.manager is not None:  # its key is sealed with the new cluster's, so cluster.json comes first
         omitted += importlib.import_module(TRANSFER_MODULE).restore_state(recovered.manager, directory)

@@ -196,6 +196,10 @@ class DataDir:
             raise ConfigError(f"{self.password_path} can't be read without this cluster's key")
         return plaintext.decode()
 
+    def read_initial_password(self, root: RootKey | None) -> str:
+        """Return :meth:`password`, or an empty string if its file was deleted."""
+        return self.password(root) if path_checks.exists(self.password_path) else ""
+
     def prepare_run(self) -> None:
         """Create the runtime directories and the token that authenticates processes, and restrict access to the owner.
 
@@ -314,6 +318,11 @@ class DataDir:
         if process_start_time(document["pid"]) != document["start_time"]:
             return None
         return document
+
+    def find_control_port(self, name: str) -> int:
+        """Return the port for requests to the process `name`, or 0 if it is not running or takes none."""
+        process = self.find_process(name)
+        return 0 if process is None else process["control_port"]
 
 
 def lock_file(path: Path, refusal: str) -> IO[str]:

@@ -17,7 +17,6 @@ from aurora_mysql.cluster.state.data_dir import DataDir
 from aurora_mysql.cluster.state.guards import Guards, StoredGuards, parse_guards, read_guards
 from aurora_mysql.cluster.state.manager_dir import ManagerContent, ManagerDir
 from aurora_mysql.cluster.state.restored_config import format_settings
-from aurora_mysql.cluster.state.restored_dir import read_initial_password
 from aurora_mysql.encryption.encrypted_bytes import decrypt_bytes, encrypt_bytes
 from aurora_mysql.encryption.keyring import Keyring, unlock
 from aurora_mysql.encryption.root_key import RootKey
@@ -109,7 +108,7 @@ class RecoveryUploader:
             "sealed": None,
         }
         if key is not None:
-            password, manager = read_initial_password(directory, root), ManagerDir(directory).read_content(root)
+            password, manager = directory.read_initial_password(root), ManagerDir(directory).read_content(root)
             text = json.dumps(_Secrets(settings=settings, password=password, manager=manager))
             ciphertext = encrypt_bytes(key, _PURPOSE, text.encode(), state.cluster_id.encode())
             document["sealed"] = {"root_id": key.id, "data": base64.b64encode(ciphertext).decode()}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Any
+from typing import TypedDict
 
 from aurora_mysql.storage.buckets.access import BucketAccess
 from aurora_mysql.storage.object_client.client import BucketClient
@@ -18,6 +18,14 @@ TRANSFER_BYTES = 8 << 20
 _UPLOADS_IN_FLIGHT = 2
 #: An upload reads no more than this before it learns the result of its first piece.
 _REPLAY_BYTES = (_UPLOADS_IN_FLIGHT + 2) * TRANSFER_BYTES
+
+
+class _ObjectMeta(TypedDict):
+    """These are the keys that this module uses of obstore's description of an object."""
+
+    path: str
+    size: int
+    e_tag: str | None
 
 
 class _ReplayableStream:
@@ -112,7 +120,7 @@ class Bucket:
 
     async def read(self, stored: StoredObject, start: int) -> bytes:
         """Return up to `TRANSFER_BYTES` from the offset `start`. This fails if the object was replaced meanwhile."""
-        options: dict[str, Any] = {"range": (start, min(start + TRANSFER_BYTES, stored.size_bytes))}
+        options: dict[str, object] = {"range": (start, min(start + TRANSFER_BYTES, stored.size_bytes))}
         if stored.etag:
             options["if_match"] = stored.etag
         with self._client.request(f"reading {self._url}/{stored.key}") as store:
@@ -145,5 +153,5 @@ class Bucket:
             await self._obstore.delete_async(store, key)
 
 
-def _describe(entry: Any) -> StoredObject:
+def _describe(entry: _ObjectMeta) -> StoredObject:
     return StoredObject(entry["path"], entry["size"], entry["e_tag"])

@@ -7,7 +7,7 @@ import json
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import overload
 
 from aurora_mysql.errors import ConfigError, StorageError
 from aurora_mysql.network.roster import ZONES
@@ -25,7 +25,13 @@ class _ZoneStores(Sequence[BlobStore]):
     def __len__(self) -> int:
         return len(ZONES)
 
-    def __getitem__(self, index: Any) -> Any:
+    @overload
+    def __getitem__(self, index: int) -> BlobStore: ...
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[BlobStore]: ...
+    def __getitem__(self, index: int | slice) -> BlobStore | Sequence[BlobStore]:
+        if isinstance(index, slice):
+            return list(self)[index]
         return self._locator.blob_store(self._directory, ZONES[index])
 
 
@@ -76,7 +82,7 @@ class ChunkBackend:
             ca=self.ca,
         )
 
-    def to_dict(self) -> dict[str, Any]:
+    def to_dict(self) -> dict[str, str | bool]:
         """Return the fields. Earlier releases reject `credentials_file` and `ca`, so they appear only if set."""
         fields = dataclasses.asdict(self).items()
         return {name: value for name, value in fields if value or name not in ("credentials_file", "ca")}

@@ -138,7 +138,7 @@ class BucketRecord:
         ask = self._require_quorum if require_quorum else self._ask_zones
         return list(filter(None, ask(lambda zone: zone.read(key)))) if self._location.is_bucket else []
 
-    def _write_document(self, key: str, values: dict[str, Any]) -> None:
+    def _write_document(self, key: str, values: dict[str, object]) -> None:
         data = json.dumps({"written_us": time.time_ns() // 1000, "values": values}).encode()
         self._require_quorum(lambda zone: zone.write(key, data))
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import overload
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.checkpoints.backend import ChunkBackend
@@ -35,7 +35,11 @@ class ChunkLocation(Sequence[BlobStore]):
     def __len__(self) -> int:
         return len(self._stores)
 
-    def __getitem__(self, index: Any) -> Any:
+    @overload
+    def __getitem__(self, index: int) -> BlobStore: ...
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[BlobStore]: ...
+    def __getitem__(self, index: int | slice) -> BlobStore | Sequence[BlobStore]:
         return self._stores[index]
 
     def __iter__(self) -> Iterator[BlobStore]:

@@ -147,8 +147,8 @@ class BucketClient:
         return _Inputs(settings, ca_path, pem)
 
     def _open_store(self, inputs: _Inputs, *, has_checksums: bool) -> Any:
-        config: dict[str, Any] = dict(inputs.settings)
-        options: dict[str, Any] = {"allow_http": self._allow_http}
+        config = dict(inputs.settings)
+        options: dict[str, str | bool | bytes] = {"allow_http": self._allow_http}
         if inputs.pem:
             options["root_certificate"] = inputs.pem
         try:
@@ -166,7 +166,7 @@ class BucketClient:
             raise ConfigError(f"{self._label}: {summarise(error)}") from None
 
     def _add_s3_settings(
-        self, inputs: _Inputs, config: dict[str, Any], options: dict[str, Any], has_checksums: bool
+        self, inputs: _Inputs, config: dict[str, str], options: dict[str, str | bool | bytes], has_checksums: bool
     ) -> None:
         effective = _merge_environment(inputs.settings)
         # By default obstore uses bulk delete requests, which some services lack.

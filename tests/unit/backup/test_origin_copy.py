@@ -46,7 +46,7 @@ def test_one_replica_is_linked_and_becomes_three_files(tmp_path, kind):
     source = CheckpointStore(tmp_path / "source" / "volume", "c")
     state, chunks = publish(source, tmp_path), source.chunks
     if kind == "export":
-        export_snapshot(source, state, Keyrings([]), tmp_path / "source" / "export", lambda _: None)
+        export_snapshot(source.chunks, state, Keyrings([]), tmp_path / "source" / "export", lambda _: None)
         state, chunks = open_export(tmp_path / "source" / "export")
     else:
         for zone in ("az-a", "az-c"):

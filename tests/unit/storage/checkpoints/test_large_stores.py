@@ -223,7 +223,7 @@ def test_a_snapshot_is_encrypted_collected_without_a_key_and_exported(instance, 
     store.collect()
     with_key = CheckpointStore(store.directory, "c", root=root)
     assert read_checkpoint(with_key, with_key.snapshot("encrypted")) == instance.model.content
-    export_snapshot(store, state, keyrings, tmp_path / "export", lambda _: None)
+    export_snapshot(store.chunks, state, keyrings, tmp_path / "export", lambda _: None)
     for is_upgraded in (False, True):
         other = CheckpointStore(
             tmp_path / f"{is_upgraded}" / "volume", "d", is_upgraded=lambda is_so=is_upgraded: is_so
