@@ -7,50 +7,180 @@ Everything here runs on the event loop; DuckDB calls run on worker threads, redo
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
+import os
 import time
 from collections.abc import Callable, Mapping, Sequence
-from functools import cached_property, partial
 from pathlib import Path
+from typing import Any
 
 import duckdb
 
-from aurora_mysql.catalog.duckdb_schema import create_table_statements
-from aurora_mysql.catalog.model import CatalogDelta, Table
+from aurora_mysql.catalog.model import Catalog, Table
 from aurora_mysql.core import _native
+from aurora_mysql.core._native import Core
+from aurora_mysql.core._native import Table as NativeTable
+from aurora_mysql.core._native import Transaction as NativeTransaction
+from aurora_mysql.engine.auto_increment import AutoIncrement
+from aurora_mysql.engine.backpressure import Backpressure
+from aurora_mysql.engine.change_log import ChangeLogs
 from aurora_mysql.engine.client_session import ClientSession, NoSession
-from aurora_mysql.engine.columnstore.database import Bootstrap
+from aurora_mysql.engine.columnstore.abandoned_queries import AbandonedQueries
+from aurora_mysql.engine.columnstore.admission import AdmissionControl
+from aurora_mysql.engine.columnstore.applier import Applier
+from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.columnstore.database import Bootstrap, ColumnStore
+from aurora_mysql.engine.columnstore.table_sizes import TableSizes
 from aurora_mysql.engine.commit_log import CommitLog, InFlight, WritableVolume
-from aurora_mysql.engine.ddl_lock import AlterTurn, DdlLock
+from aurora_mysql.engine.index_keeper import IndexKeeper
+from aurora_mysql.engine.ingested_schema import IngestedSchemaChanges
+from aurora_mysql.engine.keys import TableKeys
+from aurora_mysql.engine.locks.global_read_lock import GlobalReadLock
+from aurora_mysql.engine.locks.manager import LockManager
 from aurora_mysql.engine.native_commits import NativeCommits
+from aurora_mysql.engine.native_sessions import NativeSessions
 from aurora_mysql.engine.options import EngineOptions
+from aurora_mysql.engine.read_views import ReadViews
+from aurora_mysql.engine.rows.arrow_rows import ArrowLayout
+from aurora_mysql.engine.rows.temporary_tables import TemporaryRows
+from aurora_mysql.engine.rowstore import load_policy
 from aurora_mysql.engine.rowstore.catch_up import RedoSource
-from aurora_mysql.engine.state import EngineState
+from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.schema_changes import SchemaChanges
+from aurora_mysql.engine.throttle import Throttle
 from aurora_mysql.engine.transaction.transaction import Transaction
-from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.engine.xa.registry import XaRegistry
-from aurora_mysql.errors import CheckpointBlockedError, MySQLError, StalePlanError, StorageError, mysql_error
-from aurora_mysql.redo.record import Commit, SchemaChange, TableChange
+from aurora_mysql.errors import CheckpointBlockedError, StorageError, mysql_error
+from aurora_mysql.redo.frames import PreparedIndexes
+from aurora_mysql.redo.record import Commit
 from aurora_mysql.storage.cache.block_file import BlockFile
 from aurora_mysql.storage.cache.frozen_file import FrozenFile
-from aurora_mysql.util.threads import create_on_thread
+from aurora_mysql.util.threads import ThreadPool, create_on_thread
+
+#: Maximum number of threads for DuckDB calls. A thread is started only when all others are busy.
+_MAX_THREADS = 256
+#: The core's threads share one latch, so more of them would mostly wait for each other.
+_MAX_CORE_THREADS = 8
 
 log = logging.getLogger(__name__)
 
 
-class Engine(EngineState):
-    """Starts transactions, ingests and commits redo, changes the schema and checkpoints the file."""
+class Engine:
+    """Owns the data and open transactions of an instance, ingests and commits redo, and checkpoints the file.
+
+    Invariants: `visible_lsn` >= `applied_lsn`; every commit in between is in `apply_queue` and installed in
+    `row_store`; `catalog` is the catalog at `visible_lsn`.
+    """
 
     native_commits: NativeCommits
 
-    @cached_property
-    def _ddl_lock(self) -> DdlLock:
-        return DdlLock(self)
-
-    @cached_property
-    def xa(self) -> XaRegistry:
-        return XaRegistry(self)
+    def __init__(
+        self,
+        directory: Path,
+        *,
+        instance_id: str,
+        options: EngineOptions,
+        bootstrap: Sequence[Bootstrap] = (),
+        file: BlockFile | None = None,
+        failed_before: range = range(0),
+        redo: RedoSource | None = None,
+    ) -> None:
+        self.instance_id = instance_id
+        self.options = options
+        self.directory = directory
+        self.column_store = ColumnStore(
+            directory / "materialisation.duckdb",
+            threads=options.duckdb_threads,
+            memory_limit_bytes=options.memory_limit_bytes,
+            bootstrap=bootstrap,
+            root=options.root_key,
+            file=file,
+        )
+        self._applier = Applier(self.column_store, failed_before, load_policy.LARGE_TABLE_ROWS)
+        self.local_indexes, self.sorted_keys = self._applier.indexes, self._applier.sorted_keys
+        # Admission control limits the threads used by statements. The engine's own calls bypass it.
+        self.executor = ThreadPool(_MAX_THREADS, "query", min_threads=options.long_queries + 1)
+        self.admission = AdmissionControl(options.query_threads, options.long_queries)
+        self.abandoned_queries = AbandonedQueries(self.executor)
+        self.table_sizes = TableSizes(self.column_store, self._applier, self.executor)
+        self.catalog: Catalog = self._applier.catalog
+        self.irregular_values, self.case_stats = self._applier.irregular_values, self._applier.case_stats
+        #: Ids of the tables whose rows could not be applied. All access to them is refused.
+        self.crashed = self._applier.crashed.ids
+        self.visible_lsn = self._applier.applied_lsn
+        self.last_commit_time_us = self._applier.applied_time_us
+        self.auto_increment = AutoIncrement(self.column_store.meta("counters"))
+        # One CPU is left for the event loop, which every commit needs.
+        threads = options.core_threads or min(max(len(os.sched_getaffinity(0)) - 1, 1), _MAX_CORE_THREADS)
+        self.native = NativeSessions(Core(self.auto_increment.counters, threads), self._handle_failure)
+        self.native.core.limit_uncommitted_rows(options.uncommitted_limit_bytes)
+        self.locks = LockManager(self.native.core)
+        self.global_read_lock = GlobalReadLock(self.locks)
+        self.throttle = Throttle()
+        self.change_logs = ChangeLogs(directory, self.throttle)
+        #: The indexes that the followed writer has prepared for a running ALTER TABLE.
+        self.announced_indexes: PreparedIndexes = ()
+        self._keys: dict[int, TableKeys] = {}
+        self._layouts: dict[int, ArrowLayout] = {}
+        self._log: CommitLog | None = None
+        self.failure: Exception | None = None
+        #: Raises an error for a session that may not write. The core declines writes while it is set.
+        self.write_guard: Callable[[ClientSession], None] | None = None
+        #: Called on the loop with every batch of durable commits (the redo stream).
+        self.on_durable: Callable[[list[InFlight]], None] | None = None
+        #: Called like `on_durable`, for replication from an external source.
+        self.on_committed: Callable[[list[InFlight]], None] | None = None
+        #: Called on the event loop with the variables that a commit has persisted; None is a removed value.
+        self.on_persisted: Callable[[Mapping[str, Any]], None] | None = None
+        #: Called on the event loop after a fatal error.
+        self.on_failure: Callable[[Exception], None] | None = None
+        self.apply_queue = ApplyQueue(
+            self._applier,
+            options,
+            counters=self.auto_increment.encode_if_changed,
+            before_apply=lambda lsn: self.read_views.pin_before(lsn),
+            on_applied=self._handle_applied,
+            on_failure=self._handle_failure,
+        )
+        self.row_store = RowStore(
+            directory,
+            options,
+            self.column_store,
+            self.apply_queue,
+            self.executor,
+            redo=redo,
+            position=(self.visible_lsn, self.last_commit_time_us),
+            get_catalog=lambda: self.catalog,
+            keys_of=self.keys_of,
+            get_horizon_lsn=self.native.core.get_horizon_lsn,
+            on_readable=self._publish_table,
+            take_native_hits=self.native.core.take_hits,
+        )
+        self.index_keeper = IndexKeeper(
+            self._applier, self.apply_queue, self.row_store.get_coverage, options.memory_limit_bytes // 2
+        )
+        self.backpressure = Backpressure(self.apply_queue, self.row_store, self.throttle)
+        self.ingested_schema = IngestedSchemaChanges(self.apply_queue, self.row_store)
+        self.read_views: ReadViews = ReadViews(
+            self.native.core,
+            self.column_store,
+            self.apply_queue,
+            self.executor,
+            self.abandoned_queries,
+            lambda: self.catalog,
+            self.ingested_schema.tables_changed_between,
+        )
+        self.schema = SchemaChanges(self, self._swap_catalog)
+        self.xa = XaRegistry(self)
+        self._publish()
+        # These names stay until all callers use the parts.
+        self.with_table_exclusive, self.with_alter_turn = self.schema.with_table_exclusive, self.schema.with_alter_turn
+        self.with_names_exclusive, self.commit_schema = self.schema.with_names_exclusive, self.schema.commit
+        self.with_internal_change = self.schema.with_internal_change
+        self.create_internal_table = self.schema.create_internal_table
+        self.wait_for_capacity, self.get_pressure = self.backpressure.wait_for_capacity, self.backpressure.get_pressure
+        self.get_reader_pressure: Callable[[], float] = lambda: 0.0
+        self.backpressure.get_reader_pressure = lambda: self.get_reader_pressure()
 
     @classmethod
     async def open(
@@ -91,6 +221,111 @@ class Engine(EngineState):
         engine.column_store.file.on_failure = report_failure
         return engine
 
+    @property
+    def applied_lsn(self) -> int:
+        return self.apply_queue.applied_lsn
+
+    @property
+    def is_writer(self) -> bool:
+        return self._log is not None
+
+    @property
+    def commit_log(self) -> CommitLog:
+        """The writer's commit log. Raises error 1836 on a reader."""
+        if self._log is None:
+            raise mysql_error(1836)
+        return self._log
+
+    @property
+    def log(self) -> CommitLog | None:
+        """The writer's commit log, or None on a reader."""
+        return self._log
+
+    @property
+    def can_commit_now(self) -> bool:
+        """True if a small commit can go to the log without waiting."""
+        if self._log is None or not self._log.accepts_without_waiting or self.write_guard is not None:
+            return False
+        return self.backpressure.has_capacity and not self.global_read_lock.is_requested
+
+    def set_write_guard(self, guard: Callable[[ClientSession], None] | None) -> None:
+        self.write_guard = guard
+        self._publish()
+
+    def check_write(self, ctx: ClientSession) -> None:
+        """Raise the write guard's error if the session may not change users' tables or definitions."""
+        if self.write_guard is not None:
+            self.write_guard(ctx)
+
+    def _publish(self) -> None:
+        """Show the visible state to the core's threads."""
+        allows_views = self.row_store.bulk_lsn <= self.applied_lsn
+        self.native.core.publish(self.visible_lsn, allows_views, self._log is not None, self.write_guard is not None)
+
+    def _publish_table(self, table_id: int, table: NativeTable | None) -> None:
+        self.native.core.publish_table(table_id, None if table_id in self.crashed else table)
+
+    def catalog_of(self, ctx: ClientSession) -> Catalog:
+        """Return the catalog with the schema changes of the session's open transaction."""
+        return (ctx.draft or ctx.private_catalog or self).catalog
+
+    def keys_of(self, table: Table) -> TableKeys:
+        keys = self._keys.get(table.id)
+        if keys is None or keys.table is not table:
+            keys = self._keys[table.id] = TableKeys(table)
+        return keys
+
+    def layout_of(self, table: Table) -> ArrowLayout:
+        layout = self._layouts.get(table.id)
+        if layout is None or layout.table is not table:
+            layout = self._layouts[table.id] = ArrowLayout(table, self.irregular_values, self.case_stats)
+        return layout
+
+    def temporary_rows(self, table: Table) -> TemporaryRows:
+        """Return the empty row container for a new temporary table."""
+        return TemporaryRows(table, self.keys_of(table), self.layout_of(table))
+
+    def forget_table(self, table_id: int) -> None:
+        self._keys.pop(table_id, None)
+        self._layouts.pop(table_id, None)
+        self.auto_increment.forget(table_id)
+
+    def is_current(self, table: Table) -> bool:
+        """Return True if `table` is the current definition and has not crashed."""
+        return self.catalog.tables_by_id.get(table.id) is table and table.id not in self.crashed
+
+    @property
+    def transactions(self) -> list[NativeTransaction]:
+        """The open transactions, except those that have so far run only in the core and used no table there."""
+        return self.native.core.list_transactions()
+
+    @property
+    def oldest_view_lsn(self) -> int:
+        """The LSN of the oldest open read view, or of the next one if none is open."""
+        return self.native.core.get_horizon_lsn()
+
+    def get_lock_timeout_s(self, ctx: ClientSession) -> float:
+        """Return the session's timeout for row locks (innodb_lock_wait_timeout)."""
+        return float(ctx.variables.get("innodb_lock_wait_timeout", self.options.lock_wait_timeout_s))
+
+    def get_metadata_timeout_s(self, ctx: ClientSession) -> float:
+        """Return the session's timeout for metadata and table locks (lock_wait_timeout)."""
+        return float(ctx.variables.get("lock_wait_timeout", self.options.metadata_wait_timeout_s))
+
+    def _handle_applied(self, batch: list[Commit]) -> None:
+        self.crashed = self._applier.crashed.ids
+        for table_id in self.crashed:
+            self._publish_table(table_id, None)
+        self.row_store.applied(batch)
+        self._publish()
+
+    def _handle_failure(self, error: Exception) -> None:
+        self.failure = error
+        if self.on_failure is not None:
+            self.on_failure(error)
+        else:
+            log.error("the engine has stopped: %s", error)
+
     # --- transactions ----------------------------------------------------------------------------------------
 
     def begin(
@@ -106,23 +341,11 @@ class Engine(EngineState):
             self, ctx, _native.Transaction(self.native.core, ctx.session_id, isolation, read_only, autocommit)
         )
 
-    async def create_internal_table(
-        self, ctx: ClientSession, key: tuple[str, str], define: Callable[[int], Table]
-    ) -> Table:
-        """Return one of the server's own tables. If it is missing, create it from `define`, which gets its id."""
-        if key not in self.catalog.tables:
-            async with self.with_internal_change(ctx):
-                if key not in self.catalog.tables:
-                    table = define(self.catalog.next_table_id)
-                    delta = CatalogDelta(tables={key: table}, next_table_id=table.id + 1)
-                    await self.commit_schema(ctx, delta, create_table_statements(table))
-        return self.catalog.tables[key]
-
     # --- redo in (reader, recovery) --------------------------------------------------------------------------
 
     def try_ingest(self, commits: Sequence[Commit], vdl: int) -> bool:
         """Ingest `commits` without blocking. Return False, changing nothing, if that would wait for the applier."""
-        if not self.has_capacity or any([commit.schema is not None for commit in commits]):
+        if not self.backpressure.has_capacity or any([commit.schema is not None for commit in commits]):
             return False
         for commit in commits:
             if commit.lsn > self.visible_lsn:
@@ -154,14 +377,14 @@ class Engine(EngineState):
             if commit.lsn <= self.visible_lsn:
                 continue
             if commit.schema is not None:
-                self._schema_changes.append((self.visible_lsn, commit))
+                self.ingested_schema.add(self.visible_lsn, commit)
             self._ingest(commit, vdl)
             if commit.schema is not None:
                 await self.apply_queue.wait(commit.lsn)
                 self._swap_catalog(commit)
                 self._make_visible(commit)
-        if not self.has_capacity:
-            await self.wait_for_capacity()
+        if not self.backpressure.has_capacity:
+            await self.backpressure.wait_for_capacity()
 
     # --- redo out (writer) -----------------------------------------------------------------------------------
 
@@ -202,7 +425,9 @@ class Engine(EngineState):
                 self.auto_increment.record_commit(commit)
             self.apply_queue.add(commit)
         self.row_store.install([item.commit for item in items])
-        self.throttle.add(self.apply_queue.pending_rows - earlier_rows, self.get_pressure(), time.monotonic())
+        self.throttle.add(
+            self.apply_queue.pending_rows - earlier_rows, self.backpressure.get_pressure(), time.monotonic()
+        )
         self.change_logs.add(items)
         self._make_visible(items[-1].commit)
         if self.on_durable is not None:
@@ -211,119 +436,6 @@ class Engine(EngineState):
             self.on_committed(items)
 
     # --- schema ----------------------------------------------------------------------------------------------
-
-    def with_table_exclusive(
-        self, ctx: ClientSession, tables: Sequence[Table]
-    ) -> contextlib.AbstractAsyncContextManager[None]:
-        """Return a context that holds exclusive metadata locks for a schema change. Re-entrant for the same session.
-
-        Schema changes run one at a time. Inside the context, no other session changes `catalog` or uses `tables`.
-
-        Raises:
-            MySQLError: 1205 (lock_wait_timeout), 1213, 1223, 1290 (read_only), 1317, 1836 on a reader.
-            StalePlanError: if a table has changed since the caller planned the statement.
-        """
-        if not self.is_writer:
-            raise mysql_error(1836)
-        return self._ddl_lock.hold(ctx, tables, self.get_metadata_timeout_s(ctx))
-
-    def with_names_exclusive(
-        self, ctx: ClientSession, names: Sequence[tuple[str, str]], later_names: Sequence[tuple[str, str]]
-    ) -> contextlib.AbstractAsyncContextManager[None]:
-        """Return a context like :meth:`with_table_exclusive` for the tables that have these names once it is entered.
-
-        Sessions that wait for one of `names` can't get in between if one of `later_names` is dropped.
-        """
-        if not self.is_writer:
-            raise mysql_error(1836)
-        return self._ddl_lock.hold_names(ctx, names, later_names, self.get_metadata_timeout_s(ctx))
-
-    def with_alter_turn(self, ctx: ClientSession, table: Table) -> contextlib.AbstractAsyncContextManager[AlterTurn]:
-        """Return a context that other schema changes of `table` wait for, while its readers and writers continue.
-
-        It raises the errors of :meth:`with_table_exclusive`.
-        """
-        if not self.is_writer:
-            raise mysql_error(1836)
-        return self._ddl_lock.hold_turn(ctx, table, self.get_metadata_timeout_s(ctx))
-
-    def with_internal_change(
-        self, ctx: ClientSession, *, ignores_read_lock: bool = False
-    ) -> contextlib.AbstractAsyncContextManager[None]:
-        """Return a context like :meth:`with_table_exclusive` for the server's own tables and persisted variables, to
-        which the write guard doesn't apply."""
-        if not self.is_writer:
-            raise mysql_error(1836)
-        timeout_s = self.get_metadata_timeout_s(ctx)
-        return self._ddl_lock.hold(ctx, (), timeout_s, is_guarded=False, ignores_read_lock=ignores_read_lock)
-
-    async def commit_schema(
-        self,
-        ctx: ClientSession,
-        delta: CatalogDelta,
-        statements: Sequence[str],
-        *,
-        lock: Sequence[Table] = (),
-        changes: Sequence[TableChange] = (),
-        counters: Mapping[int, int] | None = None,
-    ) -> int:
-        """Log and apply a schema change, update the catalog, and return the LSN once it is durable and visible.
-
-        `statements` run in the DuckDB of every instance, so they must be deterministic and may read only ``vol``.
-        `changes` has the initial rows of new tables, or rows of existing tables that the caller has locked.
-
-        Raises:
-            StalePlanError: if `delta` was planned on an older catalog and uses a table id that is now taken.
-            duckdb.Error: if one of `statements` fails. Nothing is logged then.
-            MySQLError: see `CommitLog.commit`. Either nothing was written, or a newer writer decides the outcome.
-        """
-        async with self.with_table_exclusive(ctx, lock):
-            for key, table in delta.tables.items():
-                if table is None or table.id in delta.drafts:
-                    continue
-                current = self.catalog.tables.get(key)
-                same_id = self.catalog.tables_by_id.get(table.id)
-                renamed = (
-                    same_id is not None and delta.tables.get((same_id.database, same_id.name), same_id) is not same_id
-                )
-                if same_id is not None and same_id is not current and not renamed:
-                    raise StalePlanError(f"table id {table.id} is taken")
-            commit = Commit(
-                commit_time_us=time.time_ns() // 1000,
-                changes=[*changes, *ctx.schema_changes],
-                counters=dict(counters or {}),
-                schema=SchemaChange(delta, list(statements), self.catalog.inverse(delta)),
-            )
-            self.commit_log.annotate(commit, ctx)
-            if statements and commit.schema is not None:
-                with Waiting(ctx, Wait.DUCKDB):
-                    lsn = await self.apply_queue.run_schema_change(
-                        commit.schema, partial(self._log_schema, commit, ctx)
-                    )
-            else:
-                lsn = await self._log_schema(commit, ctx)
-                await self.apply_queue.wait(lsn)
-            ctx.schema_changes = ()
-            if changes:
-                self.auto_increment.reset_checks()
-            self._swap_catalog(commit)
-            ctx.seen_lsn = max(ctx.seen_lsn, lsn)
-            return lsn
-
-    async def _log_schema(self, commit: Commit, ctx: ClientSession) -> int:
-        """Make a schema change durable and return its LSN.
-
-        Unlike other commits, this waits out an unknown outcome (1180), because the catalog and locks depend on it.
-        """
-        decided = asyncio.Event()
-        try:
-            with Waiting(ctx, Wait.COMMIT):
-                return await self.commit_log.commit(commit, decided.set)
-        except MySQLError:
-            await decided.wait()
-            if not 0 < commit.lsn <= self.visible_lsn:
-                raise
-            return commit.lsn
 
     def _swap_catalog(self, commit: Commit) -> None:
         assert commit.schema is not None

@@ -128,7 +128,7 @@ class SchemaDraft:
     async def copy_written(self, tables: Iterable[Table]) -> bool:
         """Copy those of `tables` that the transaction has written to new drafts. Return True if there were any.
 
-        ALTER TABLE reads only stored rows, so this must precede it. Raises the errors of `Engine.commit_schema`.
+        ALTER TABLE reads only stored rows, so this must precede it. Raises the errors of `SchemaChanges.commit`.
         """
         written = {table.id: table for table in tables if self._is_written(table)}
         for table in written.values():
@@ -140,14 +140,14 @@ class SchemaDraft:
 
     async def _copy(self, table: Table) -> None:
         engine, tx = self._engine, self._tx
-        async with engine.with_table_exclusive(self._ctx, [table]):
+        async with engine.schema.with_table_exclusive(self._ctx, [table]):
             await self._keep_locks([table])
             draft = self._continue_counter(table, table.with_new_storage(engine.catalog.next_table_id))
             await self._log(CatalogDelta(next_table_id=draft.id + 1), [draft], create_table_statements(draft))
         sql = f"SELECT {', '.join(quote(column.name) for column in table.columns)} FROM {table.physical_name}"
         async with aclosing(await query_stream(tx, sql, tables=[table], latest=True)) as batches:
             async for rows in batches:
-                await engine.wait_to_commit(self._ctx)
+                await engine.backpressure.wait_to_commit(self._ctx)
                 change = TableChange(draft.id, rows, (), RowsBefore())
                 await engine.commit_log.commit(Commit(changes=[change], gtid_count=0))
         self._add_step(CatalogDelta(tables={(table.database, table.name): draft}), copied=table)
@@ -162,12 +162,12 @@ class SchemaDraft:
         text: str = "",
         time: dt.datetime | None = None,
     ) -> None:
-        """Take the place of `Engine.commit_schema` for a change that was planned on :attr:`catalog`."""
+        """Take the place of `SchemaChanges.commit` for a change that was planned on :attr:`catalog`."""
         engine, catalog = self._engine, self.catalog
         internal = {key: table for key, table in delta.tables.items() if key[0] == INTERNAL_DATABASE}
         tables = {key: table for key, table in delta.tables.items() if key not in internal}
         replaced = [catalog.tables[key] for key in tables if key in catalog.tables]
-        async with engine.with_table_exclusive(self._ctx, [*lock, *replaced]):
+        async with engine.schema.with_table_exclusive(self._ctx, [*lock, *replaced]):
             if engine.catalog.next_table_id != catalog.next_table_id:
                 raise StalePlanError("a table id may be taken")
             await self._keep_locks([*lock, *replaced])
@@ -208,7 +208,7 @@ class SchemaDraft:
             raise mysql_error(1235, f"more than {MAX_DRAFTS} changes of tables in one transaction")
         by_id = {table.id: table for table in drafts}
         self._drafts.update(by_id)  # first, because a cancelled commit may still take effect
-        await self._engine.commit_schema(self._ctx, replace(delta, drafts=by_id), statements, changes=changes)
+        await self._engine.schema.commit(self._ctx, replace(delta, drafts=by_id), statements, changes=changes)
 
     def _add_step(
         self, delta: CatalogDelta, text: str = "", time: dt.datetime | None = None, copied: Table | None = None
@@ -243,8 +243,8 @@ class SchemaDraft:
 
     async def _publish(self) -> None:
         engine, (changes, _) = self._engine, await self._tx.freeze()
-        await engine.wait_to_commit(self._ctx)
-        async with engine.with_table_exclusive(self._ctx, ()):
+        await engine.backpressure.wait_to_commit(self._ctx)
+        async with engine.schema.with_table_exclusive(self._ctx, ()):
             delta, private = self._private.split(self._merge_changes())
             self._check_conflicts(delta)
             staying = {table.id for table in self._private.list_tables(after=private)}
@@ -256,7 +256,7 @@ class SchemaDraft:
             counters = engine.auto_increment.unlogged_counters(change.table_id for change in kept)
             steps = [step._replace(delta=self._private.split(step.delta)[0]) for step in self._steps]
             self.committing = CommittingDraft([step for step in steps if step.delta != CatalogDelta()], changes)
-            await engine.commit_schema(self._ctx, delta, drops, changes=kept, counters=counters)
+            await engine.schema.commit(self._ctx, delta, drops, changes=kept, counters=counters)
             self._private.apply(private)
             self._drafts.clear()
 
@@ -310,9 +310,9 @@ async def drop_drafts(engine: Engine, drafts: Iterable[Table]) -> None:
     if not drafts or not engine.is_writer:
         return
     try:
-        async with engine.with_internal_change(session, ignores_read_lock=True):
+        async with engine.schema.with_internal_change(session, ignores_read_lock=True):
             delta = CatalogDelta(drafts=dict.fromkeys(table.id for table in _list_own(engine, drafts)))
             drops = drop_unshared_statements(engine.catalog.list_replaced(delta), engine.catalog.apply(delta))
-            await engine.commit_schema(session, delta, drops)
+            await engine.schema.commit(session, delta, drops)
     except MySQLError as error:
         log.warning("failed to drop the tables of an unfinished transaction; the next writer tries again: %s", error)

@@ -82,7 +82,8 @@ async def call_duckdb(
             if isinstance(error, duckdb.CatalogException | duckdb.BinderException) and _LATER.search(str(error)):
                 raise mysql_error(1412) from None
         elif isinstance(error, duckdb.CatalogException) and not engine.is_writer:
-            await engine.wait_for_catalog()  # no metadata lock holds up a schema change on a reader
+            # No metadata lock holds up a schema change on a reader.
+            await engine.ingested_schema.wait_for_catalog(engine.visible_lsn)
             if not engine.catalog.tables_by_id.keys() >= set(tx.handle.list_tables()):
                 raise StalePlanError("a table was dropped or altered") from None
         if isinstance(error, duckdb.InterruptException):

@@ -117,7 +117,7 @@ async def open_view_snapshot(tx: Transaction, tables: Sequence[Table], looked_up
     if snapshot.broken or (snapshot.newer_tables and any(_lacks_definition(tx, snapshot, one) for one in tables)):
         loop = asyncio.get_running_loop()
         await loop.run_in_executor(engine.executor, reopen_snapshot, engine.column_store, snapshot)
-        snapshot.newer_tables = engine.tables_changed_between(snapshot.lsn, snapshot.base_lsn)
+        snapshot.newer_tables = engine.ingested_schema.tables_changed_between(snapshot.lsn, snapshot.base_lsn)
     for table in tables:
         if table.id not in snapshot.newer_tables:
             await _require_definition(tx, snapshot, table)

@@ -259,7 +259,7 @@ class Transaction:
             if changes:
                 if engine.global_read_lock.is_requested:
                     await engine.global_read_lock.wait_until_unlocked(self.owner, engine.get_metadata_timeout_s(ctx))
-                await engine.wait_to_commit(ctx)
+                await engine.backpressure.wait_to_commit(ctx)
                 log = engine.commit_log
                 if engine.write_guard is not None and any(map(self._is_guarded, changes)):
                     engine.write_guard(ctx)

@@ -220,7 +220,7 @@ class XaRegistry:
         engine = self._engine
         if not engine.is_writer:
             raise mysql_error(1836)
-        await engine.wait_to_commit(ctx)
+        await engine.backpressure.wait_to_commit(ctx)
         owner = engine.locks.create_owner(ctx)
         await engine.global_read_lock.wait_until_unlocked(owner, engine.get_metadata_timeout_s(ctx))
 

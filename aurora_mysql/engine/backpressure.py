@@ -1,0 +1,42 @@
+"""Slows commits and incoming redo down while a store or a reader is behind."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from aurora_mysql.engine.columnstore.apply_queue import ApplyQueue
+from aurora_mysql.engine.rowstore.row_store import RowStore
+from aurora_mysql.engine.throttle import MAX_READER_PRESSURE, Throttle
+from aurora_mysql.engine.waits import Wait, Waiting, WaitingSession
+
+
+class Backpressure:
+    """Combines the backlogs of DuckDB, the row store and the readers."""
+
+    def __init__(self, apply_queue: ApplyQueue, row_store: RowStore, throttle: Throttle) -> None:
+        self._apply_queue, self._row_store, self._throttle = apply_queue, row_store, throttle
+        #: Returns the backlog of the slowest reader, as a share of its limit. The writer's redo stream replaces it.
+        self.get_reader_pressure: Callable[[], float] = lambda: 0.0
+
+    @property
+    def has_capacity(self) -> bool:
+        """True if both stores have room for another commit."""
+        return self._apply_queue.has_capacity and self._row_store.has_capacity
+
+    async def wait_for_capacity(self) -> None:
+        await self._row_store.wait_for_capacity()
+        await self._apply_queue.wait_for_capacity()
+
+    def get_pressure(self) -> float:
+        """Return the largest backlog of DuckDB, the row store and the readers, as a share of its limit."""
+        of_readers = min(self.get_reader_pressure(), MAX_READER_PRESSURE)
+        return max(self._apply_queue.pressure, self._row_store.file.pressure, of_readers)
+
+    async def wait_to_commit(self, session: WaitingSession) -> None:
+        """Wait for the throttle, and until both stores have room."""
+        with Waiting(session, Wait.THROTTLING):
+            if delay_s := self._throttle.get_delay_s(time.monotonic()):
+                await asyncio.sleep(delay_s)
+            await self.wait_for_capacity()
