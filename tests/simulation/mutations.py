@@ -23,6 +23,7 @@ from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
 from aurora_mysql.storage.volume.peers import Peers
 from aurora_mysql.storage.volume.scrubber import Scrubber
 from aurora_mysql.storage.volume.truncation import LogTruncator
+from aurora_mysql.storage.volume.write_quorum import WriteQuorum
 from tests.simulation.drives import SimFile
 
 #: Sets an attribute for the time of a test: pytest's monkeypatch.setattr.
@@ -70,9 +71,9 @@ def _undecided_tails_stay(patch: Patch) -> None:
 
 def _recovered_tail_shown_at_once(patch: Patch) -> None:
     def start(self: volume.Volume) -> None:
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             writer.start()
-        self._tracker.vdl = self._recovered_lsn
+        self.quorum.tracker.vdl = self._recovered_lsn
 
     patch(volume.Volume, "_start", start)
 
@@ -228,7 +229,7 @@ def _slow_copies_stay_out(patch: Patch) -> None:
 
 def _slow_copies_never_needed(patch: Patch) -> None:
     """A slow copy stays excluded even when the quorum needs it."""
-    patch(volume.Volume, "can_exclude", lambda self, writer: True)
+    patch(WriteQuorum, "can_exclude", lambda self, writer: True)
 
 
 def _every_copy_a_tail(patch: Patch) -> None:

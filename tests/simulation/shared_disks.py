@@ -52,7 +52,12 @@ def commit_until_lockstep(director: Director) -> None:
     world = director.world
     for _ in range(100):
         volume = world.writers[-1].volume
-        if volume and volume._lockstep and volume._lockstep.journal.writing and director.random.random() < 0.3:
+        if (
+            volume
+            and volume.quorum.lockstep
+            and volume.quorum.lockstep.journal.writing
+            and director.random.random() < 0.3
+        ):
             return
         if world.credit < 2:
             world.let_commit(1)

@@ -379,7 +379,7 @@ class World:
         found = [initial if newest is None or newest.membership is None else newest.membership]
         for writer in self.writers:
             if writer.process.alive and writer.volume is not None:
-                change = writer.volume._change
+                change = writer.volume.quorum.change
                 found += [change.current, change.newest]
         return found
 
@@ -464,7 +464,7 @@ class World:
         assert volume is not None
 
         def healed() -> bool:
-            return volume.membership.phase == "stable" and all(w.state == "ok" for w in volume._writers.values())
+            return volume.membership.phase == "stable" and all(w.state == "ok" for w in volume.quorum.writers.values())
 
         self.until(healed, deadline_s, "all copies to be ok")
         self.until(lambda: self._settled(last), deadline_s, "the queues to empty")
@@ -486,7 +486,7 @@ class World:
     def _settled(self, writer: Writer) -> bool:
         volume = writer.volume
         assert volume is not None
-        return all(w.state == "ok" and w.scl == volume.vdl == max(writer.sent) for w in volume._writers.values())
+        return all(w.state == "ok" and w.scl == volume.vdl == max(writer.sent) for w in volume.quorum.writers.values())
 
     def until(self, condition: Callable[[], bool], deadline_s: float, what: str) -> None:
         while not condition():

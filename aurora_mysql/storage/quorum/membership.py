@@ -19,13 +19,33 @@ import dataclasses
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal, NotRequired, TypedDict
 
 from aurora_mysql.errors import StorageError
 from aurora_mysql.storage.quorum.layout import CopyLayout
 from aurora_mysql.storage.quorum.tracker import READ_QUORUM, WRITE_QUORUM
 
 Phase = Literal["stable", "replacing", "settling"]
+
+
+class LayoutDocument(TypedDict):
+    """A `CopyLayout` as it is stored and sent. A copy on the founding machine has no `machine`."""
+
+    id: int
+    az: str
+    path: str
+    machine: NotRequired[str]
+
+
+class MembershipDocument(TypedDict):
+    """A `Membership` as the copies store it in their history. `seat` is the stored name of `slot`."""
+
+    number: int
+    copies: list[LayoutDocument]
+    next_id: int
+    phase: Phase
+    seat: int
+    other: LayoutDocument | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +154,7 @@ class Membership:
     def ids(self) -> set[int]:
         return {copy.id for copy in (*self.copies, *([] if self.other is None else [self.other]))}
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> MembershipDocument:
         return {
             "number": self.number,
             "copies": [layout_to_json(copy) for copy in self.copies],
@@ -145,7 +165,7 @@ class Membership:
         }
 
     @classmethod
-    def from_json(cls, document: dict[str, Any]) -> Membership:
+    def from_json(cls, document: MembershipDocument) -> Membership:
         """Raises KeyError, TypeError or ValueError if the document is malformed."""
         phase = document["phase"]
         if phase not in ("stable", "replacing", "settling"):
@@ -208,12 +228,12 @@ class MembershipChange:
             self.current = self.current.finish_replacement()
 
 
-def layout_to_json(copy: CopyLayout) -> dict[str, Any]:
-    document = {"id": copy.id, "az": copy.az, "path": str(copy.path)}
+def layout_to_json(copy: CopyLayout) -> LayoutDocument:
+    document: LayoutDocument = {"id": copy.id, "az": copy.az, "path": str(copy.path)}
     return {**document, "machine": copy.machine} if copy.machine else document
 
 
-def layout_from_json(document: dict[str, Any]) -> CopyLayout:
+def layout_from_json(document: LayoutDocument) -> CopyLayout:
     """Raises KeyError, TypeError or ValueError when it is none."""
     path, machine = Path(str(document["path"])), str(document.get("machine", ""))
     return CopyLayout(int(document["id"]), str(document["az"]), path, machine)

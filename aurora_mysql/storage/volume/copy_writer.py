@@ -11,7 +11,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError, VolumeFormatError
 from aurora_mysql.storage.copies.batch import Batch
@@ -33,12 +33,38 @@ _JOIN_S = 5.0
 Acknowledgement = tuple[int, int, float]
 
 
+class CopyQuorum(Protocol):
+    """The part of `WriteQuorum` that a copy's writer uses."""
+
+    @property
+    def lock(self) -> AbstractContextManager[object]: ...
+    @property
+    def needs_baseline(self) -> bool: ...
+    def end_lockstep(self) -> None: ...
+    def can_exclude(self, writer: MemberWriter) -> bool: ...
+    def on_probe(self, writer: MemberWriter, seconds: float) -> None: ...
+    def on_copy_lost(self, writer: MemberWriter, reason: str) -> None: ...
+    def on_fenced(self, reason: str) -> None: ...
+
+
+class BatchSource(Protocol):
+    """The part of `GroupCommit` that a copy's writer uses."""
+
+    batches: int
+
+    def reserve_boundary(self, lsn: int) -> int: ...
+    def on_acknowledged(self, acknowledgements: Sequence[Acknowledgement], now_s: float) -> bool: ...
+
+
 class CopyOwner(Protocol):
     """The part of the volume that a copy's writer uses."""
 
     epoch: int
-    batches: int
 
+    @property
+    def quorum(self) -> CopyQuorum: ...
+    @property
+    def commits(self) -> BatchSource: ...
     @property
     def vdl(self) -> int: ...
     @property
@@ -47,19 +73,8 @@ class CopyOwner(Protocol):
     def history(self) -> EpochHistory: ...
     @property
     def peers(self) -> Peers: ...
-    @property
-    def lock(self) -> AbstractContextManager[Any]: ...
-    def end_lockstep(self) -> None: ...
-    def reserve_boundary(self, lsn: int) -> int: ...
-    def on_history_stored(self, writer: CopyWriter[Any]) -> None: ...
-    def on_acknowledged(self, acknowledgements: Sequence[Acknowledgement], now_s: float) -> bool: ...
-    @property
-    def needs_baseline(self) -> bool: ...
-    def can_exclude(self, writer: CopyWriter[Any]) -> bool: ...
-    def on_probe(self, writer: CopyWriter[Any], seconds: float) -> None: ...
-    def on_copy_lost(self, writer: CopyWriter[Any], reason: str) -> None: ...
-    def join(self, writer: CopyWriter[Any], scl: int) -> bool: ...
-    def on_fenced(self, reason: str) -> None: ...
+    def on_history_stored(self, writer: MemberWriter) -> None: ...
+    def join(self, writer: MemberWriter, scl: int) -> bool: ...
 
 
 C = TypeVar("C", LocalCopy, RemoteCopy)
@@ -99,7 +114,7 @@ class CopyWriter(ABC, Generic[C]):
         self._cluster_id, self._fence = cluster_id, fence
         self.history: EpochHistory | None = None  # the history that this writer has stored on the copy
         self._options, self._owner = options, owner
-        self._volume_lock = owner.lock
+        self._volume_lock = owner.quorum.lock
         self._runtime, self._now_s = runtime, runtime.now_s
         self._wakeup = runtime.wakeup_event()
         self._stop = False
@@ -157,7 +172,7 @@ class CopyWriter(ABC, Generic[C]):
     def _run(self) -> None:
         while not self._stop:
             try:
-                if not self.live and self.state == "slow" and self._owner.can_exclude(self):
+                if not self.live and self.state == "slow" and self._owner.quorum.can_exclude(self):
                     self._probe()
                 elif not self.live:
                     self._bring_up()
@@ -171,7 +186,7 @@ class CopyWriter(ABC, Generic[C]):
                 if self.live and not self._stop:
                     self._maintain()
             except FencedError as error:
-                self._owner.on_fenced(str(error))
+                self._owner.quorum.on_fenced(str(error))
                 break
             except (StorageError, OSError) as error:
                 if isinstance(error, OSError) and error.errno in NO_SPACE:
@@ -183,7 +198,7 @@ class CopyWriter(ABC, Generic[C]):
                 else:
                     self.state = "behind"
                 self._close_segment()
-                self._owner.on_copy_lost(self, str(error))
+                self._owner.quorum.on_copy_lost(self, str(error))
                 if not self._stop:
                     self._wakeup.wait(self._options.retry_interval_s)
         self._shut_down()
@@ -292,16 +307,16 @@ class CopyWriter(ABC, Generic[C]):
         """Measure whether this excluded copy is fast again."""
         self._close_segment()
         self.verify_fence()
-        self._owner.on_probe(self, self._measure_latency_s())
+        self._owner.quorum.on_probe(self, self._measure_latency_s())
         self._wakeup.wait(self._options.retry_interval_s)
 
     def _probe_baseline(self) -> None:
         """Periodically measure this live copy's latency as a baseline, while another copy is excluded."""
         now_s = self._now_s()
-        if self._owner.needs_baseline and now_s - self._baseline_probed_s >= self._options.watch_interval_s:
+        if self._owner.quorum.needs_baseline and now_s - self._baseline_probed_s >= self._options.watch_interval_s:
             self._baseline_probed_s = now_s
             with contextlib.suppress(OSError):  # regular writes report failures
-                self._owner.on_probe(self, self._measure_latency_s())
+                self._owner.quorum.on_probe(self, self._measure_latency_s())
 
     def _measure_latency_s(self) -> float:
         """Return the latency of a small synced write."""
@@ -404,3 +419,7 @@ class CopyWriter(ABC, Generic[C]):
             raise StorageError(f"copy {self.id} can't be refilled yet: its peers have no LSN {next_lsn}")
         self.scl = next_lsn - 1
         return self.scl
+
+
+#: The writer of a local or a remote copy.
+MemberWriter = CopyWriter[LocalCopy] | CopyWriter[RemoteCopy]

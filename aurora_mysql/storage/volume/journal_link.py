@@ -75,7 +75,7 @@ class JournalLink:
             if self.journal.is_retired:
                 self.release(segment)
         options = self._options
-        is_wanted = options.journal_bytes > 0 and self._owner.batches >= options.journal_after_batches
+        is_wanted = options.journal_bytes > 0 and self._owner.commits.batches >= options.journal_after_batches
         if self.journal is None and is_wanted and self._runtime.now_s() >= self._retry_at_s:
             try:
                 self._join()
@@ -93,13 +93,13 @@ class JournalLink:
         """Retire the journal. Unless a write is in flight, sync `segment` and remove the link. Raises OSError."""
         if (journal := self.journal) is None:
             return
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             journal.retire()
             if self._member in journal.writing:
                 return
         segment.sync()
         self._copy.disk.remove(cached_path(self._copy.path, journal.path.name))
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             self.journal = None
 
     def abandon(self, segment: File | None) -> bool:
@@ -120,13 +120,13 @@ class JournalLink:
         return True
 
     def _sync_if_due(self, journal: SharedJournal, segment: File) -> None:
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             journal.end_round_if_due(self._runtime.now_s())
             if journal.is_retired or self._copy.id not in journal.space.unsynced:
                 return
         segment.sync()
         is_linked = self._is_linked(journal)
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             journal.space.record_sync(self._copy.id)
             if not is_linked:
                 log.info("copy %d has lost its link to the journal, which is replaced", self._copy.id)
@@ -142,11 +142,11 @@ class JournalLink:
         """Link the disk's journal, or create it if the disk has several copies and none of them is creating one."""
         if self._group is None:
             device = self._copy.disk.device(self._copy.path)
-            with self._owner.lock:
+            with self._owner.quorum.lock:
                 self._group = self._groups.setdefault(device, DiskGroup())
                 self._group.copies.append(self._member)
         group = self._group
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             if len(group.copies) < 2 or group.is_creating:
                 return
             journal = None if group.journal is None or group.journal.is_retired else group.journal
@@ -163,7 +163,7 @@ class JournalLink:
                 journal = group.journal = self._create()
             finally:
                 group.is_creating = False
-        with self._owner.lock:
+        with self._owner.quorum.lock:
             self.journal, self._has_warned = journal, False
             journal.members.append(self._member)
             if journal.path.parent == self._copy.path:

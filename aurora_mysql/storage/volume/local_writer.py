@@ -222,7 +222,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             acknowledgement = self.finish_write(durable, None, now_s)
         if acknowledgement is None:
             return False
-        advanced = self._owner.on_acknowledged([acknowledgement], now_s)
+        advanced = self._owner.commits.on_acknowledged([acknowledgement], now_s)
         # A thread that queues a batch or changes the history after this check starts the write itself.
         if self.queue or self.history is not self._owner.history:
             with self._volume_lock:
@@ -235,7 +235,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         now_s = self._now_s()
         with self._volume_lock:
             took_s = self._complete_batch(batch, now_s)
-        self._owner.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
+        self._owner.commits.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
 
     def _request_path_check(self, now_s: float) -> None:
         """Start a check that the paths still refer to the open files. The caller holds the volume's lock.
@@ -283,7 +283,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
                 return
             now_s = self._now_s()
             took_s = self._complete_batch(batch, now_s)
-        self._owner.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
+        self._owner.commits.on_acknowledged([(self.id, batch.last_lsn, took_s)], now_s)
         with self._volume_lock:
             self.start_writing()
 
@@ -360,7 +360,7 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
         target_lsn = estimate_next_start(
             self._start_lsn, last_lsn, self.offset - SEGMENT_HEADER_BYTES, self._size - self.offset
         )
-        start_lsn = self._owner.reserve_boundary(target_lsn)
+        start_lsn = self._owner.commits.reserve_boundary(target_lsn)
         header = SegmentHeader(self._fence.epoch, start_lsn, self._start_lsn, self.copy.new_seed(), ahead=True)
         self._preallocator.request(header, self._options.segment_bytes)
 

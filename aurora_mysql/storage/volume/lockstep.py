@@ -10,13 +10,12 @@ batch in flight into the copies' queues, as if they had started it, so failures 
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
 
 from aurora_mysql.storage.copies.batch import Batch
 from aurora_mysql.storage.copies.format import BATCH_HEADER_BYTES, add_header_crc
 from aurora_mysql.storage.copies.journal_format import ENTRY_OVERHEAD_BYTES, TARGET_BYTES, encode_target
 from aurora_mysql.storage.io.disk import JournalCallback
-from aurora_mysql.storage.volume.copy_writer import CopyWriter
+from aurora_mysql.storage.volume.copy_writer import MemberWriter
 from aurora_mysql.storage.volume.local_writer import AppendWindow, LocalCopyWriter
 
 
@@ -37,7 +36,7 @@ class Lockstep:
         self._began_s = 0.0
 
     @classmethod
-    def try_begin(cls, writers: Collection[CopyWriter[Any]]) -> Lockstep | None:
+    def try_begin(cls, writers: Collection[MemberWriter]) -> Lockstep | None:
         """Return a lockstep if `writers` are all idle and are the members of one journal."""
         windows: dict[LocalCopyWriter, AppendWindow] = {}
         for writer in writers:

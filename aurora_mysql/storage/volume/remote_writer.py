@@ -53,7 +53,7 @@ class RemoteCopyWriter(CopyWriter[RemoteCopy]):
                 for batch in batches:
                     self._complete_batch(batch, now_s)
                 self.writing_since_s = now_s if self.queue else None
-            self._owner.on_acknowledged([(self.id, batches[-1].last_lsn, now_s - sent_s)], now_s)
+            self._owner.commits.on_acknowledged([(self.id, batches[-1].last_lsn, now_s - sent_s)], now_s)
 
     def _unsent_batches(self, sent_lsn: int) -> list[Batch]:
         batches, size = list[Batch](), 0

@@ -17,6 +17,7 @@ from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import ScrubStatus, VolumeOptions
 from aurora_mysql.storage.remote.locator import Copy
 from aurora_mysql.storage.volume.peers import Peers
+from aurora_mysql.storage.volume.write_quorum import WriteQuorum
 
 log = logging.getLogger(__name__)
 
@@ -48,7 +49,8 @@ class ScrubbedVolume(Protocol):
     def writers(self) -> Sequence[ScrubbedCopy]: ...
     @property
     def peers(self) -> Peers: ...
-    def try_withdraw(self, copy: int, reason: str) -> bool: ...
+    @property
+    def quorum(self) -> WriteQuorum: ...
 
 
 class Scrubber:
@@ -118,7 +120,7 @@ class Scrubber:
         except (StorageError, OSError) as error:
             log.error("copy %d is damaged (%s) and can't be repaired yet: %s", copy.id, reason, error)
             return
-        if self._volume.try_withdraw(copy.id, reason):
+        if self._volume.quorum.try_withdraw(copy.id, reason):
             self._damaged += 1
             self._unreadable.pop(copy.id, None)
         else:

@@ -70,7 +70,7 @@ class SharedJournal:
         """Take ownership of the zero-filled `file`. Raises NoThreadError."""
         self._file, self._seed, self._owner = file, seed, owner
         self._disk, self._writer = disk, disk.start_journal_writer(file)
-        self._lock, self._now_s = owner.lock, runtime.now_s
+        self._lock, self._now_s = owner.quorum.lock, runtime.now_s
         self._max_write_bytes = min(MAX_ASYNC_BYTES, options.journal_bytes // 8)
         self.path, self.inode = path, file.identity()
         self.space = JournalSpace(options.journal_bytes, options.journal_round_s, runtime.now_s())
@@ -139,7 +139,7 @@ class SharedJournal:
     def retire(self) -> None:
         """Stop writing to the journal for good. A write in flight still completes."""
         if not self.is_retired:
-            self._owner.end_lockstep()
+            self._owner.quorum.end_lockstep()
             self.is_retired = True
             self._wake_members()
             self._wakeup.notify()
@@ -176,7 +176,7 @@ class SharedJournal:
             if self.is_retired:
                 self._wake_members()
                 self._wakeup.notify()
-        self._owner.on_acknowledged(acknowledged, now_s)
+        self._owner.commits.on_acknowledged(acknowledged, now_s)
         with self._lock:
             for member in self.members:
                 member.start_writing()

@@ -1,4 +1,4 @@
-"""The writer's interface to the volume: opening, status and membership changes. group_commit.py has the writes."""
+"""The writer's interface to the volume: opening, appending, reading, status and membership changes."""
 
 from __future__ import annotations
 
@@ -7,11 +7,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.encryption.redo_cipher import PLAIN_REDO, RedoCipher, RedoEncryptor
 from aurora_mysql.errors import FencedError, QuorumLostError, StorageError
-from aurora_mysql.storage.copies.batch import RecentBatches
 from aurora_mysql.storage.copies.local_copy import LocalCopy, create_volume
 from aurora_mysql.storage.io.disk import LOCAL_DISK, Disk
 from aurora_mysql.storage.io.runtime import THREADS, Runtime
@@ -27,10 +25,9 @@ from aurora_mysql.storage.quorum.layout import (
 )
 from aurora_mysql.storage.quorum.membership import Membership
 from aurora_mysql.storage.quorum.tail_copies import tail_copies
-from aurora_mysql.storage.quorum.tracker import READ_QUORUM
 from aurora_mysql.storage.quorum.volume_size import VolumeSize, redo_bytes_above
 from aurora_mysql.storage.remote.locator import Copy, Locator, get_locator
-from aurora_mysql.storage.volume.copy_writer import CopyWriter
+from aurora_mysql.storage.volume.copy_writer import MemberWriter
 from aurora_mysql.storage.volume.group_commit import GroupCommit
 from aurora_mysql.storage.volume.journal_link import DiskGroup
 from aurora_mysql.storage.volume.local_writer import LocalCopyWriter
@@ -40,6 +37,7 @@ from aurora_mysql.storage.volume.remote_writer import RemoteCopyWriter
 from aurora_mysql.storage.volume.scrubber import Scrubber
 from aurora_mysql.storage.volume.takeover import Takeover, TakeoverResult
 from aurora_mysql.storage.volume.truncation import LogTruncator
+from aurora_mysql.storage.volume.write_quorum import WriteQuorum
 from aurora_mysql.util.background_probe import BackgroundProbe
 
 __all__ = ["Volume", "create_volume"]
@@ -50,7 +48,7 @@ _USAGE_TTL_S = 0.5
 _UNKNOWN_USAGE = (0, None)
 
 
-class Volume(GroupCommit):
+class Volume:
     """The volume as opened by the single writer of an epoch."""
 
     def __init__(
@@ -66,7 +64,10 @@ class Volume(GroupCommit):
         cipher: RedoCipher = PLAIN_REDO,
         encryptor: RedoEncryptor | None = None,
     ) -> None:
-        super().__init__(recovered, on_vdl, on_state, options, runtime, encryptor)
+        self.quorum = WriteQuorum(recovered, on_vdl, on_state, options, runtime)
+        self.commits = GroupCommit(self.quorum, recovered.decision.vdl, options, runtime, encryptor)
+        self.epoch, self._lock, self._meter = self.quorum.epoch, self.quorum.lock, self.commits.meter
+        self._options, self._runtime = options, runtime
         self._root, self._cluster_id, self._cipher = root, cluster_id, cipher
         self.history: EpochHistory = recovered.decision.history
         self.fence, self._disk, self._locator = recovered.fence, recovered.disk, recovered.locator
@@ -79,22 +80,21 @@ class Volume(GroupCommit):
         self._usage_probe = BackgroundProbe[int, tuple[int, int | None]]("copy-size", _USAGE_TTL_S)
         self._device_probe = BackgroundProbe[int, object]("copy-device", _USAGE_TTL_S)
         self._disk_groups: dict[int, DiskGroup] = {}
-        self._writers = {copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies}
+        self.quorum.writers = {
+            copy.id: self._create_writer(copy, recovered.scls.get(copy.id)) for copy in recovered.copies
+        }
         self.sources = recovered.trusted
         self._scrubber = Scrubber(self, options, runtime)
         self.peers = Peers(self)
         self._truncator, self._truncation_lock = LogTruncator(self, options), self._runtime.lock()
 
-    def _create_writer(self, copy: Copy, read_scl: int | None = None) -> CopyWriter[Any]:
+    def _create_writer(self, copy: Copy, read_scl: int | None = None) -> MemberWriter:
         if isinstance(copy, LocalCopy):
             return LocalCopyWriter(
                 copy, self._cluster_id, self.fence, self._options, self, self._runtime, self._disk_groups, read_scl
             )
-        self._keep_recent_batches()
+        self.commits.keep_recent_batches()
         return RemoteCopyWriter(copy, self._cluster_id, self.fence, self._options, self, self._runtime, read_scl)
-
-    def _keep_recent_batches(self) -> None:
-        self._recent = self._recent or RecentBatches(self._options.copy_queue_bytes // 4)
 
     @classmethod
     def open_for_writing(
@@ -147,22 +147,22 @@ class Volume(GroupCommit):
         may see them. And until four copies have this (epoch, nonce), another writer may have the same epoch, so a
         replacement candidate starts to fill only afterwards.
         """
-        candidate = self._change.current.other
-        for writer in self._writers.values():
+        candidate = self.quorum.change.current.other
+        for writer in self.quorum.writers.values():
             if candidate is None or writer.id != candidate.id or writer.id in self.sources:
                 writer.start()
         deadline_s = self._runtime.now_s() + _OPEN_WAIT_S
-        while not self._fenced:
+        while not self.quorum.fenced:
             with self._lock:
-                live = [writer.id for writer in self._writers.values() if writer.live]
-                if self._change.current.can_write(live) and self._tracker.vdl >= self._recovered_lsn:
+                live = [writer.id for writer in self.quorum.writers.values() if writer.live]
+                if self.quorum.change.current.can_write(live) and self.quorum.tracker.vdl >= self._recovered_lsn:
                     break
-            if not self._changed.wait(max(0.0, deadline_s - self._runtime.now_s())):
+            if not self.quorum.changed.wait(max(0.0, deadline_s - self._runtime.now_s())):
                 raise QuorumLostError(f"only {len(live)} of 6 copies of the volume can be written, 4 are needed")
-        if self._fenced:
-            raise FencedError(self._fenced)
-        self._opened = True
-        self._report_state()
+        if self.quorum.fenced:
+            raise FencedError(self.quorum.fenced)
+        self.quorum.opened = True
+        self.quorum.report_state()
         if self.history.membership is not None:
             try:
                 self._save_location_hints()
@@ -175,9 +175,42 @@ class Volume(GroupCommit):
     # -- the writer's interface ---------------------------------------------------------------------------------
 
     @property
+    def vdl(self) -> int:
+        """The highest LSN that is durable and ends a commit."""
+        return self.quorum.tracker.vdl
+
+    def append(self, parts: Sequence[bytes]) -> int:
+        """Queue one commit without waiting for I/O, and return its last LSN. `on_vdl` reports when it is durable.
+
+        Raises:
+            FencedError: a newer writer exists. QuorumLostError: the bounded queue is full; nothing was queued.
+            StorageError: the volume is full or closed; nothing was queued.
+        """
+        return self.commits.append_group([parts])[0]
+
+    def append_group(self, commits: Sequence[Sequence[bytes]]) -> list[int]:
+        """Queue commits for one batch. See `GroupCommit.append_group`."""
+        return self.commits.append_group(commits)
+
+    def has_quorum_advanced(self) -> bool:
+        """Return whether a write quorum has made progress since this method last returned True."""
+        return self.quorum.has_quorum_advanced()
+
+    @property
+    def batches(self) -> int:
+        return self.commits.batches
+
+    @property
+    def appended_bytes(self) -> int:
+        return self.commits.appended_bytes
+
+    def verify_epoch(self) -> None:
+        self.quorum.verify_epoch()
+
+    @property
     def target_lsn(self) -> int:
         """The LSN that a copy must reach to join: the higher of the VDL and the recovered LSN."""
-        return max(self._tracker.vdl, self._recovered_lsn)
+        return max(self.quorum.tracker.vdl, self._recovered_lsn)
 
     def read(self, from_lsn: int, to_lsn: int) -> Iterator[Record]:
         """Yield the durable records from_lsn..to_lsn, up to the VDL, from any copy that has them."""
@@ -189,7 +222,7 @@ class Volume(GroupCommit):
 
     def status(self, timeout_s: float = 0.0) -> VolumeStatus:
         """Return the current status. Disk sizes are cached; wait at most `timeout_s` for fresh ones."""
-        disk_usage = self._usage_probe.poll({w.id: w.copy.disk_usage for w in self._writers.values()}, timeout_s)
+        disk_usage = self._usage_probe.poll({w.id: w.copy.disk_usage for w in self.quorum.writers.values()}, timeout_s)
         tails = tail_copies(self.membership) if self._options.tail_copies else ()
         copies = tuple(
             CopyStatus(
@@ -200,20 +233,20 @@ class Volume(GroupCommit):
                 w.state,
                 disk_usage.get(w.id, _UNKNOWN_USAGE)[0],
                 w.filled_percent(),
-                self._health.latency_ms(w.id),
+                self.quorum.health.latency_ms(w.id),
                 disk_usage.get(w.id, _UNKNOWN_USAGE)[1],
                 w.id in tails,
                 self._locator.cached_machine_of(w.copy.layout),
             )
-            for w in self._writers.values()
+            for w in self.quorum.writers.values()
         )
         size_bytes = max((c.bytes for c in copies), default=0)
-        members = self._change.current
+        members = self.quorum.change.current
         return VolumeStatus(
             self.vdl,
             self.epoch,
             size_bytes,
-            bool(self._writable),
+            bool(self.quorum.writable),
             copies,
             self._scrubber.status(),
             members.number,
@@ -233,7 +266,7 @@ class Volume(GroupCommit):
 
     def has_room(self, size_bytes: int) -> bool:
         """Return False if a commit would fill the disks before it is complete, and so block all others. This blocks."""
-        writers = self._writers.values()
+        writers = self.quorum.writers.values()
         usage = self._usage_probe.poll({w.id: w.copy.disk_usage for w in writers}, _USAGE_TTL_S)
         devices = self._device_probe.poll({w.id: partial(self._find_device, w.copy) for w in writers}, _USAGE_TTL_S)
         sharing, needed_bytes = Counter(devices.values()), size_bytes + self._options.segment_bytes
@@ -242,7 +275,7 @@ class Volume(GroupCommit):
             for copy, (_, free_bytes) in usage.items()
             if free_bytes is not None and copy in devices and free_bytes < needed_bytes * sharing[devices[copy]]
         }
-        return self._can_write([w.id for w in writers if w.id not in full])
+        return self.quorum.can_write([w.id for w in writers if w.id not in full])
 
     def _find_device(self, copy: Copy) -> object:
         """Return a value that copies on one disk share. Those in one zone of another machine are assumed to."""
@@ -257,7 +290,7 @@ class Volume(GroupCommit):
 
     def measure(self, data_bytes: int, checkpoint_lsn: int) -> None:
         """Set the used size to `data_bytes` plus the size of the redo above `checkpoint_lsn`."""
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             if writer.live:
                 try:
                     sizes = writer.copy.segment_sizes(self.history)
@@ -288,14 +321,19 @@ class Volume(GroupCommit):
     def close(self) -> None:
         """Wait for batches in flight while there is a write quorum, then stop the threads. This is idempotent."""
         deadline = self._runtime.now_s() + 5.0
-        while self._retained and self._writable and not self._fenced and self._runtime.now_s() < deadline:
+        while (
+            self.commits.has_batch_in_flight
+            and self.quorum.writable
+            and not self.quorum.fenced
+            and self._runtime.now_s() < deadline
+        ):
             self._runtime.sleep(0.002)
         with self._lock:
-            self._closed = True
+            self.quorum.closed = True
         self._scrubber.stop()
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             writer.retire()
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             writer.stop()
 
     # -- membership ---------------------------------------------------------------------------------------------
@@ -303,7 +341,7 @@ class Volume(GroupCommit):
     @property
     def membership(self) -> Membership:
         """The current membership version."""
-        return self._change.current
+        return self.quorum.change.current
 
     def replace_copy(self, leaving: int, path: Path, az: str | None = None, machine: str | None = None) -> int:
         """Start replacing copy `leaving` with a new one in the empty directory `path`, and return the new id.
@@ -333,19 +371,19 @@ class Volume(GroupCommit):
         return proposed.other.id
 
     def _plan_replacement(self, path: Path, leaving: int, az: str | None, machine: str | None) -> Membership:
-        if self._fenced or self._closed or not self._opened:
-            raise StorageError(self._fenced or "the volume is not open")
-        if self._change.proposed is not None:
+        if self.quorum.fenced or self.quorum.closed or not self.quorum.opened:
+            raise StorageError(self.quorum.fenced or "the volume is not open")
+        if self.quorum.change.proposed is not None:
             raise StorageError("the last change of the copies is still under way")
         inside = path.relative_to(self._root) if path.is_relative_to(self._root) else path
-        locations = list(self._change.current.layouts(self._root))
+        locations = list(self.quorum.change.current.layouts(self._root))
         if machine is None:
             machine = next((location.machine for location in locations if location.id == leaving), "")
         for location in (location for location in locations if location.machine == machine):
             other = self._root / location.path
             if other.is_relative_to(self._root / path) or (self._root / path).is_relative_to(other):
                 raise StorageError(f"{self._root / path} is where copy {location.id} is")
-        return self._change.current.start_replacement(leaving, az, inside, machine)
+        return self.quorum.change.current.start_replacement(leaving, az, inside, machine)
 
     def cancel_replacement(self) -> int:
         """Keep the original copy and drop its replacement. Return the id of the copy that stays.
@@ -354,16 +392,16 @@ class Volume(GroupCommit):
             StorageError: nothing is being replaced, or the outcome is already decided.
         """
         with self._lock:
-            if self._fenced or self._closed:
-                raise StorageError(self._fenced or "the volume is closed")
-            proposed = self._change.current.decide_replacement(on_candidate=False)
+            if self.quorum.fenced or self.quorum.closed:
+                raise StorageError(self.quorum.fenced or "the volume is closed")
+            proposed = self.quorum.change.current.decide_replacement(on_candidate=False)
             self._propose(proposed)
         log.warning("%s", proposed.describe())
         return proposed.copies[proposed.slot].id
 
     def _save_location_hints(self, also: Membership | None = None) -> None:
         named: dict[CopyLayout, None] = {}
-        for membership in (self._change.newest, also):
+        for membership in (self.quorum.change.newest, also):
             if membership is not None:
                 here = [membership.other] if membership.other is not None else []
                 named.update(dict.fromkeys([*membership.copies, *here]))
@@ -371,114 +409,76 @@ class Volume(GroupCommit):
 
     def _propose(self, membership: Membership) -> None:
         """Propose a membership version and send it to the copies. The caller holds the lock."""
-        self.end_lockstep()
-        self._change.propose(membership)
-        self._tracker.regroup(self._change.write_sets)
+        self.quorum.end_lockstep()
+        self.quorum.change.propose(membership)
+        self.quorum.tracker.regroup(self.quorum.change.write_sets)
         self.history = self.history.with_membership(membership)
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             writer.start_writing()
             writer.wake()
 
-    def on_history_stored(self, writer: CopyWriter[Any]) -> None:
+    def on_history_stored(self, writer: MemberWriter) -> None:
         """Handle a live copy having durably stored `writer.history`, with the fence verified after the sync."""
         with self._lock:
-            history, candidate = writer.history, self._change.current.other
-            if not self._opened or not writer.live or history is None or history.membership is None:
+            history, candidate = writer.history, self.quorum.change.current.other
+            if not self.quorum.opened or not writer.live or history is None or history.membership is None:
                 return
-            if self._change.acknowledge(writer.id, history.membership.number):
-                log.warning("the copies: %s", self._change.current.describe())
+            if self.quorum.change.acknowledge(writer.id, history.membership.number):
+                log.warning("the copies: %s", self.quorum.change.current.describe())
             elif candidate is None or candidate.id != writer.id:
                 return
             self._apply_membership()
-            vdl = self._release()
-        self._announce(vdl)
-        self._report_state()
+            vdl = self.commits.release()
+        self.quorum.announce(vdl)
+        self.quorum.report_state()
 
     def _apply_membership(self) -> None:
         """Start and retire writers after a membership has reached a write quorum. The caller holds the lock."""
-        self.end_lockstep()
-        change = self._change
+        self.quorum.end_lockstep()
+        change = self.quorum.change
         if change.current.phase == "settling":
             change.finish_settling()
             self.history = self.history.with_membership(change.current)
         members = {location.id: location for location in change.current.layouts(self._root)}
-        for writer in self._writers.values():
+        for writer in self.quorum.writers.values():
             if writer.id not in members:
                 writer.live = False
                 writer.retire()
             elif not writer.started:
                 writer.start()
-        writers = {copy: writer for copy, writer in self._writers.items() if copy in members}
+        writers = {copy: writer for copy, writer in self.quorum.writers.items() if copy in members}
         for copy, location in members.items():
             if copy not in writers:
                 writers[copy] = self._create_writer(self._locator.copy(location, self._cluster_id, self._disk))
                 writers[copy].start()
-        self._health.forget(self._writers.keys() - members.keys())
-        self._writers = {copy: writers[copy] for copy in members}
-        for writer in self._writers.values():
+        self.quorum.health.forget(self.quorum.writers.keys() - members.keys())
+        self.quorum.writers = {copy: writers[copy] for copy in members}
+        for writer in self.quorum.writers.values():
             writer.start_writing()  # the history has changed
-        self._tracker.regroup(change.write_sets)
+        self.quorum.tracker.regroup(change.write_sets)
         candidate = change.current.other
-        if candidate is not None and change.proposed is None and self._writers[candidate.id].live:
+        if candidate is not None and change.proposed is None and self.quorum.writers[candidate.id].live:
             self._propose(change.current.decide_replacement(on_candidate=True))
 
-    # -- called by the scrubber -----------------------------------------------------------------------------------
-
-    def writers(self) -> Sequence[CopyWriter[Any]]:
-        return tuple(self._writers.values())
-
-    def try_withdraw(self, copy: int, reason: str) -> bool:
-        """Withdraw a damaged copy for a refill. Return False, changing nothing, unless four others are live."""
-        writer = self._writers.get(copy)
-        if writer is None:
-            return False
-        with self._lock:
-            live = [other.id for other in self._writers.values() if other.live and other is not writer]
-            if not writer.live or not self._can_write(live):
-                return False
-            writer.mark_damaged()
-        self.on_copy_lost(writer, reason)
-        writer.wake()
-        return True
+    def writers(self) -> Sequence[MemberWriter]:
+        return tuple(self.quorum.writers.values())
 
     # -- called by the copies ------------------------------------------------------------------------------------
 
-    def join(self, writer: CopyWriter[Any], scl: int) -> bool:
+    def join(self, writer: MemberWriter, scl: int) -> bool:
         """Make a filled copy live from scl+1 on. Return False if it must catch up further first."""
         with self._lock:
-            missed = [] if self._recent is None else self._recent.after(scl)
+            missed = self.commits.list_recent(scl)
             if (scl < self.target_lsn and not missed) or writer.history is not self.history:
-                self._keep_recent_batches()  # for the commits that arrive during the next refill
+                self.commits.keep_recent_batches()  # for the commits that arrive during the next refill
                 return False
-            writer.batches_missed = len(missed) + sum(not batch.memory_bytes for batch in self._retained)
-            writer.queue.clear()
-            writer.queued_bytes = 0
-            for batch in (*missed, *self._retained):
-                if batch.last_lsn > scl:
-                    rest = batch.after(scl)
-                    writer.queue.append(rest)
-                    writer.queued_bytes += rest.memory_bytes
+            self.commits.queue_backlog(writer, scl, missed)
             writer.live = True
-            self._tracker.acknowledge(writer.id, scl)
-            self._health.record_rejoin(writer.id, self._runtime.now_s())
+            self.quorum.tracker.acknowledge(writer.id, scl)
+            self.quorum.health.record_rejoin(writer.id, self._runtime.now_s())
             writer.state = "ok"
             writer.start_writing()
-        self._changed.notify()
+        self.quorum.changed.notify()
         self.on_history_stored(writer)
-        self._report_state()
+        self.quorum.report_state()
         return True
-
-    def verify_epoch(self) -> None:
-        """Raise FencedError if a later writer has taken over the volume.
-
-        That takes four fences, so three cheap confirmations of ours are enough. Unreadable copies are ignored.
-        """
-        unconfirmed = [writer for writer in self._writers.values() if not writer.sees_own_fence()]
-        if len(self._writers) - len(unconfirmed) < READ_QUORUM:
-            for writer in unconfirmed:
-                try:
-                    writer.verify_fence()
-                except FencedError:
-                    raise
-                except (OSError, StorageError) as error:
-                    log.debug("the fence of copy %d can't be read: %s", writer.id, error)

@@ -93,7 +93,7 @@ def test_commits_wait_while_the_write_quorum_is_lost(tmp_path: Path) -> None:
     async def work() -> None:
         first, second = await start_writer_and_reader(tmp_path)
         assert first.volume is not None
-        report = first.volume._on_state  # as the volume's threads call it
+        report = first.volume.quorum._on_state  # as the volume's threads call it
         await asyncio.to_thread(report, VolumeState(False, reason="copies are away"))
         committing = asyncio.create_task(first.insert(1))
         await asyncio.to_thread(lambda: None)

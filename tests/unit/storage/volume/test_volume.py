@@ -350,7 +350,7 @@ def test_slow_copy_is_excluded_and_rejoins_when_fast(rig: VolumeHarness) -> None
     write(volume, 5)
     rig.board.add([rig.path(6)], 100, 600, delay_ms=DELAY_MS)
     write_until(volume, lambda: states(volume)[6] == "slow")
-    assert not volume._writers[6].queue
+    assert not volume.quorum.writers[6].queue
     last = write(volume, 20)
     found = volume.status().copies[5]
     assert (found.state, found.scl < last) == ("slow", True)
