@@ -88,15 +88,42 @@ class Client(Protocol):
         """Return the type of the next message, or nothing if it has not arrived."""
 
 
+class Mirrors(Protocol):
+    """Chooses the mirror that shows the definitions which only this session sees."""
+
+    @property
+    def has_temporary_objects(self) -> bool: ...
+
+    @property
+    def search_path(self) -> str:
+        """The setting for the mirror, which begins with the temporary schema if that has any objects."""
+
+    async def acquire_complete_database(self) -> MirrorDatabase:
+        """Return a mirror database that shows the session's catalog with the tables that the account can't see too.
+
+        The caller releases it, and shows the client nothing of those tables.
+        """
+
+    async def follow_draft(self) -> None:
+        """Switch the session's `mirror` and `database` to those that show its catalog."""
+
+
 class Session(Protocol):
     """The part of a session that planners and plans use."""
 
     executor: Executor
     ctx: SessionContext
     client: Client
-    mirror: MirrorConnection
-    database: MirrorDatabase
     sequences: SessionSequences
+
+    @property
+    def mirror(self) -> MirrorConnection: ...
+
+    @property
+    def database(self) -> MirrorDatabase: ...
+
+    @property
+    def mirrors(self) -> Mirrors: ...
 
     @property
     def catalog(self) -> Catalog:
@@ -110,24 +137,8 @@ class Session(Protocol):
     def now(self) -> dt.datetime:
         """The start of the transaction, in UTC."""
 
-    @property
-    def has_temporary_objects(self) -> bool: ...
-
-    @property
-    def search_path(self) -> str:
-        """The setting for the mirror, which begins with the temporary schema if that has any objects."""
-
     async def enter_draft(self, command: str) -> SchemaDraft:
         """Make the transaction's schema changes private until it commits."""
-
-    async def acquire_complete_database(self) -> MirrorDatabase:
-        """Return a mirror database that shows `catalog` with the tables that the account can't see too.
-
-        The caller releases it, and shows the client nothing of those tables.
-        """
-
-    async def follow_draft(self) -> None:
-        """Switch `mirror` and `database` to those that show `catalog`."""
 
     @property
     def settings(self) -> Mapping[str, str]:

@@ -34,7 +34,7 @@ def may_have_hidden_dependents(session: Session, schema: MirrorSchema, trial: Tr
 
 async def try_among_all_tables(session: Session, form: Form) -> tuple[MirrorSchema, Trial]:
     """Try a statement that has succeeded among the visible tables. Raises 42501 if it changes one of the others."""
-    database = await session.acquire_complete_database()
+    database = await session.mirrors.acquire_complete_database()
     try:
         async with database.hold(session.ctx) as schema:
             try:

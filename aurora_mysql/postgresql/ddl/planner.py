@@ -61,7 +61,7 @@ class _ChangeTables:
         if not session.ctx.database:
             raise unsupported("a table in the maintenance database", "Create a database and connect to it.")
         while not session.ctx.kill_query:
-            await session.follow_draft()
+            await session.mirrors.follow_draft()
             database, form = session.database, self.form
             async with database.hold(session.ctx) as schema:
                 trial = await try_statement(session, database, schema, form.sql, may_rename=form.may_rename)

@@ -56,7 +56,7 @@ async def place_definition(session: Session, statement: Statement) -> Placement:
         sql = blank(clause.start() + 1, clause.end())
     if match["temporary"]:
         sql = blank(*match.span("temporary"))
-    if not match["dot"] and (is_temporary or session.has_temporary_objects):
+    if not match["dot"] and (is_temporary or session.mirrors.has_temporary_objects):
         schema = TEMPORARY_SCHEMA if is_temporary else await _find_current_schema(session)
         sql = f"{sql[: name.start]}{quote_name(schema)}.{sql[name.start :]}"
     return Placement(sql, drops_on_commit=clause is not None and clause[1] == "DROP")

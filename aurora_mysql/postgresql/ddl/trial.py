@@ -156,7 +156,7 @@ class Trial:
 async def open_trial(session: Session, database: MirrorDatabase) -> AsyncIterator[MirrorConnection]:
     """Return a connection in a transaction that is never committed. The caller holds `database`."""
     settings = {name: session.settings[name] for name in _CLIENT_SETTINGS} | _LIMITS
-    settings["search_path"] = session.search_path
+    settings["search_path"] = session.mirrors.search_path
     calls = (f"pg_catalog.set_config('{name}', {quote_literal(value)}, true)" for name, value in settings.items())
     # The session's own connection may be in a transaction with an old snapshot of the catalog.
     async with database.owner.use() as connection:

@@ -46,7 +46,7 @@ class NativeSession:
         self._transaction: Transaction | None = None
         #: The core has stopped at the next request.
         self._skips_next = False
-        handler.on_executed, session.on_unprepared = self._learn, self._forget
+        handler.on_executed, session.prepared.on_removed = self._learn, self._forget
 
     @property
     def is_in_core(self) -> bool:
@@ -185,8 +185,8 @@ class NativeSession:
         session, tables = self._session, self._services.engine.catalog.tables_by_id
         self._handler.is_ready = state.is_ready
         if state.has_new_unnamed:
-            session.prepared.pop("", None)
-            session.prepared.update({} if state.unnamed is None else {"": state.unnamed.prepared})
+            session.prepared.by_name.pop("", None)
+            session.prepared.by_name.update({} if state.unnamed is None else {"": state.unnamed.prepared})
         for table_id, value in state.last_ids:
             session.sequences.remember(tables[table_id], value)
 

@@ -17,7 +17,7 @@ from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.results import encode_texts
 from aurora_mysql.postgresql.session.relay import relay
 from aurora_mysql.postgresql.session.settings import rename_idle_timeouts
-from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
 from aurora_mysql.sql.access import privileges
 from aurora_mysql.util.closing_stream import close
@@ -40,7 +40,7 @@ _HINTS = {
 
 @dataclass(frozen=True)
 class _Command:
-    session: SessionState
+    session: CommandSession
     statement: Statement
     params: Parameters
     formats: Sequence[int]
@@ -67,7 +67,7 @@ class _Command:
 
 
 async def run_command(
-    session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]
+    session: CommandSession, statement: Statement, params: Parameters, formats: Sequence[int]
 ) -> Outcome:
     keyword = statement.keyword
     if not keyword:
@@ -150,7 +150,7 @@ async def _set_constraints(command: _Command) -> Outcome:
 
 async def _show(command: _Command) -> Outcome:
     statement = replace(command.statement, sql=rename_idle_timeouts(command.statement.sql))
-    return await relay(command.session, command.session.own_mirror, statement, (), command.formats)
+    return await relay(command.session, command.session.mirrors.own, statement, (), command.formats)
 
 
 async def _prepare(command: _Command) -> Outcome:
@@ -181,13 +181,13 @@ async def _execute(command: _Command) -> Outcome:
 
 async def _bind_prepared(command: _Command) -> tuple[Statement, Parameters]:
     session, name, arguments = command.session, command.tokens[1].name, command.split_list(3, -1)
-    statement = (await session.revalidate(session.get_prepared(name))).statement
+    statement = (await session.analyser.revalidate(session.prepared.get(name))).statement
     if len(arguments) != len(statement.param_types):
         raise PgError("42601", f'wrong number of parameters for prepared statement "{name}"')
     return statement, await _evaluate(session, arguments, statement.param_types)
 
 
-async def _evaluate(session: SessionState, arguments: Sequence[str], type_oids: Sequence[int]) -> list[str | None]:
+async def _evaluate(session: CommandSession, arguments: Sequence[str], type_oids: Sequence[int]) -> list[str | None]:
     names = await session.mirror.query(f"SELECT {', '.join(f'format_type({oid}, -1)' for oid in type_oids)}")
     casts = (f"({argument})::{name}" for argument, name in zip(arguments, names.decode_rows()[0], strict=True))
     query = await session.analyse(f"SELECT {', '.join(casts)}")
@@ -201,22 +201,22 @@ async def _evaluate(session: SessionState, arguments: Sequence[str], type_oids: 
 async def _deallocate(command: _Command) -> Outcome:
     session, name = command.session, command.tokens[-1].name
     if command.words[-1] == "ALL":
-        session.unprepare(*session.prepared)
+        session.prepared.remove(*session.prepared.by_name)
         return Outcome("DEALLOCATE ALL")
-    session.get_prepared(name)
-    session.unprepare(name)
+    session.prepared.get(name)
+    session.prepared.remove(name)
     return Outcome("DEALLOCATE")
 
 
 async def _discard(command: _Command) -> Outcome:
     if command.words[1] == "ALL":
         command.session.transaction.refuse_block("DISCARD ALL")
-        command.session.unprepare(*command.session.prepared)
+        command.session.prepared.remove(*command.session.prepared.by_name)
         await command.session.transaction.change_settings("RESET ALL")
         await command.session.portals.close_all(-1)
         command.session.transaction.notifications.stop_listening()
         command.session.transaction.advisory_locks.release_session_locks()
-    if command.words[1] in ("ALL", "TEMP", "TEMPORARY") and command.session.has_temporary_objects:
+    if command.words[1] in ("ALL", "TEMP", "TEMPORARY") and command.session.mirrors.has_temporary_objects:
         if command.session.transaction.is_block or command.session.ctx.transaction is not None:
             raise unsupported("DISCARD TEMP in a transaction", "Use DROP TABLE.")
         await command.session.transaction.drop_temporary_objects()

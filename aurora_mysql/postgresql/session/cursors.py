@@ -9,13 +9,13 @@ from aurora_mysql.postgresql.messages import BINARY, TEXT
 from aurora_mysql.postgresql.mirror.connection import Parameters
 from aurora_mysql.postgresql.rows.results import decode_texts, encode_texts
 from aurora_mysql.postgresql.session.portals import MAX_BUFFERED_BYTES, Portal
-from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.postgresql.statement import Outcome, RowBatch, Statement
 
 _OTHER_DIRECTIONS = frozenset(("PRIOR", "FIRST", "LAST", "ABSOLUTE", "RELATIVE", "BACKWARD", "-"))
 
 
-async def declare(session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+async def declare(session: CommandSession, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
     tokens = statement.tokens
     words = [token.keyword for token in tokens]
     start = words.index("FOR", 3) + 1
@@ -24,13 +24,15 @@ async def declare(session: SessionState, statement: Statement, params: Parameter
         session.transaction.require_block("DECLARE CURSOR")
     query = await session.analyse(statement.sql[tokens[start].start :], statement.param_types)
     own_formats = [BINARY if "BINARY" in words[2:start] else TEXT] * len(query.fields or ())
-    portal = Portal(session.describe(query), params, own_formats, len(session.transaction.savepoints), is_held=is_held)
+    portal = Portal(
+        session.prepared.describe(query), params, own_formats, len(session.transaction.savepoints), is_held=is_held
+    )
     await session.portals.add(tokens[1].name, portal)
     portal.start(await session.execute(query, params, own_formats))
     return Outcome("DECLARE CURSOR")
 
 
-async def fetch(session: SessionState, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
+async def fetch(session: CommandSession, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
     *words, _ = [token.keyword for token in statement.tokens]
     portal = session.portals.get(statement.tokens[-1].name, "cursor")
     number = next((int(word) for word in words if word.isdecimal()), 1)
@@ -54,7 +56,7 @@ async def fetch(session: SessionState, statement: Statement, params: Parameters,
     return Outcome(f"{statement.keyword} {count}", rows)
 
 
-async def _convert(session: SessionState, portal: Portal, batch: RowBatch, formats: Sequence[int]) -> bytes:
+async def _convert(session: CommandSession, portal: Portal, batch: RowBatch, formats: Sequence[int]) -> bytes:
     if list(formats) == list(portal.formats):
         return batch.data
     if BINARY in portal.formats:

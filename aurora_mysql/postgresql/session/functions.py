@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql.errors import PgError
 from aurora_mysql.postgresql.sequences import AnySequence, get_counters, get_name
-from aurora_mysql.postgresql.session.state import SessionState
+from aurora_mysql.postgresql.session.state import CommandSession
 from aurora_mysql.sql.access.visibility import Visibility
 
 _ADVISORY = re.compile(r"pg_(?P<try>try_)?advisory_(?P<xact>xact_)?(?P<verb>lock|unlock)(?P<shared>_shared)?")
@@ -21,7 +21,7 @@ _PRIVILEGES = {
 }
 
 
-async def answer_call(session: SessionState, name: str, arguments: Sequence[str | None]) -> str:
+async def answer_call(session: CommandSession, name: str, arguments: Sequence[str | None]) -> str:
     """Return the text of a function's result. A user's function can make up a call, so nothing is taken for granted."""
     transaction = session.transaction
     match name, *arguments:
@@ -45,7 +45,7 @@ def _is_integer(text: str | None) -> bool:
     return _INTEGER.fullmatch(text or "") is not None
 
 
-async def _call_on_lock(session: SessionState, name: re.Match[str], key: Sequence[str | None]) -> str:
+async def _call_on_lock(session: CommandSession, name: re.Match[str], key: Sequence[str | None]) -> str:
     locks, is_shared = session.transaction.advisory_locks, bool(name["shared"])
     if name["verb"] == "lock":
         timeout_s = None if name["try"] else session.settings.lock_timeout_s
@@ -57,7 +57,7 @@ async def _call_on_lock(session: SessionState, name: re.Match[str], key: Sequenc
     return str(is_held)
 
 
-def _find_sequence(session: SessionState, function: str, oid: int) -> AnySequence:
+def _find_sequence(session: CommandSession, function: str, oid: int) -> AnySequence:
     if (sequence := session.database.sequences.get(oid)) is None:
         raise PgError("42809", f"the relation with OID {oid} is not a sequence")
     table_name = sequence.name if isinstance(sequence, Table) else ""
@@ -68,7 +68,7 @@ def _find_sequence(session: SessionState, function: str, oid: int) -> AnySequenc
 
 
 async def _call_on_sequence(
-    session: SessionState, name: str, sequence: AnySequence, arguments: Sequence[str | None]
+    session: CommandSession, name: str, sequence: AnySequence, arguments: Sequence[str | None]
 ) -> int:
     if name == "currval":
         return session.sequences.get_current(sequence)

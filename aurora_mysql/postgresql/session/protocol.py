@@ -56,7 +56,7 @@ class MessageHandler:
 
     async def send_ready(self) -> None:
         is_standby = not self._session.executor.engine.is_writer
-        parameters = self._session.own_mirror.parameters
+        parameters = self._session.mirrors.own.parameters
         parameters["in_hot_standby"] = "on" if is_standby else "off"
         if parameters != self._reported:
             for name, value in sorted(parameters.items() - self._reported.items()):
@@ -92,7 +92,7 @@ class MessageHandler:
 
     async def _run_query(self, text: str) -> None:
         statements = await self._split(text)
-        self._session.unprepare("")
+        self._session.prepared.remove("")
         self._session.is_in_batch |= len(statements) > 1
         for offset, sql in statements:
             try:
@@ -112,7 +112,7 @@ class MessageHandler:
         statements = await asyncio.to_thread(split_statements, sql) if is_long else split_statements(sql)
         if len(statements) > 1:
             with self._record(sql):
-                await self._session.check_syntax(sql)
+                await self._session.analyser.check_syntax(sql)
         return statements or [(0, "")]
 
     async def _run_text(self, sql: str, *, is_last: bool) -> None:
@@ -120,7 +120,7 @@ class MessageHandler:
         with self._record(sql) as recording:
             refuse_if_quarantined()
             entry, params = await session.look_up_text(sql)
-            prepared, recording.shape = session.describe(entry.statement), entry.shape
+            prepared, recording.shape = session.prepared.describe(entry.statement), entry.shape
             formats = [TEXT] * len(prepared.fields or ())
             if entry.statement.keyword == "FETCH":  # a BINARY cursor decides the format
                 formats = list(session.portals.get(entry.statement.tokens[-1].name, "cursor").formats)
@@ -144,8 +144,8 @@ class MessageHandler:
     async def _bind(self, reader: Reader) -> None:
         portal_name, name = reader.read_name(), reader.read_name()
         codes, values, result_codes = reader.read_ints(2), reader.read_values(), reader.read_ints(2)
-        prepared = self._session.get_prepared(name)
-        self._session.check_usable(prepared.sql)
+        prepared = self._session.prepared.get(name)
+        self._session.analyser.check_usable(prepared.sql)
         if len(values) != len(prepared.param_types):
             raise protocol_violation(
                 f'bind message supplies {len(values)} parameters, but prepared statement "{name}" requires'
@@ -167,7 +167,7 @@ class MessageHandler:
             portal = self._session.portals.get(name)
             fields, formats = portal.prepared.fields, portal.formats
         else:
-            prepared = self._session.get_prepared(name)
+            prepared = self._session.prepared.get(name)
             fields, formats = prepared.fields, [TEXT] * len(prepared.fields or ())
             self._client.send(encode(b"t", messages.encode_ints(prepared.param_types, 4)))
         self._client.send(encode(b"n") if fields is None else messages.encode_row_description(fields, formats))
@@ -183,13 +183,13 @@ class MessageHandler:
         session = self._session
         with self._record(portal.prepared.sql, portal.params) as recording:
             refuse_if_quarantined()
-            session.check_usable(portal.prepared.sql)
+            session.analyser.check_usable(portal.prepared.sql)
             if portal.tag is None:
                 session.is_in_batch |= self._client.peek() != b"S"
-                entry = await session.revalidate(portal.prepared)
+                entry = await session.analyser.revalidate(portal.prepared)
                 recording.shape = entry.shape
                 portal.start(await session.run(entry, portal.params, portal.formats))
-                is_prepared = session.prepared.get(portal.statement_name) is portal.prepared
+                is_prepared = session.prepared.by_name.get(portal.statement_name) is portal.prepared
                 self.on_executed(entry, portal.statement_name if is_prepared else None)
             elif portal.prepared.fields is None:
                 raise PgError("55000", f'portal "{name}" cannot be run')
@@ -217,7 +217,7 @@ class MessageHandler:
         if is_portal:
             await self._session.portals.close(name)
         else:
-            self._session.unprepare(name)
+            self._session.prepared.remove(name)
         self._client.send(encode(b"3"))
 
     async def _flush(self, reader: Reader) -> None:

@@ -2,31 +2,48 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import datetime as dt
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
+from aurora_mysql.catalog.model import Catalog, ForeignKey, Table
 from aurora_mysql.core._native import make_postgresql_template
+from aurora_mysql.engine.schema_draft import SchemaDraft
 from aurora_mysql.errors import StalePlanError, mysql_error
 from aurora_mysql.postgresql import types
 from aurora_mysql.postgresql.copy.planner import plan_copy
 from aurora_mysql.postgresql.ddl.block import run_block
 from aurora_mysql.postgresql.ddl.planner import plan_ddl
+from aurora_mysql.postgresql.ddl.temporary import drop_at_commit
 from aurora_mysql.postgresql.errors import PgError, unsupported
 from aurora_mysql.postgresql.lexer import tokenize
-from aurora_mysql.postgresql.mirror.connection import Parameters
+from aurora_mysql.postgresql.mirror.connection import MirrorConnection, Parameters
+from aurora_mysql.postgresql.mirror.databases import MirrorDatabase, MirrorDatabases
 from aurora_mysql.postgresql.rows.query_plan import QueryPlan, plan_query, plan_rows
 from aurora_mysql.postgresql.rows.results import read_all
 from aurora_mysql.postgresql.rows.row_query import MAX_BOUND_CHARS
+from aurora_mysql.postgresql.sequences import SessionSequences
 from aurora_mysql.postgresql.session import cursors
-from aurora_mysql.postgresql.session.cache import CachedStatement
+from aurora_mysql.postgresql.session.analyser import ENDING_KEYWORDS, Analyser
+from aurora_mysql.postgresql.session.cache import CachedStatement, StatementCache
 from aurora_mysql.postgresql.session.commands import run_command
+from aurora_mysql.postgresql.session.mirrors import SessionMirrors
+from aurora_mysql.postgresql.session.notifications import NotificationHub
+from aurora_mysql.postgresql.session.portals import Portals
+from aurora_mysql.postgresql.session.prepared import PreparedStatements
 from aurora_mysql.postgresql.session.relay import relay
-from aurora_mysql.postgresql.session.state import ENDING_KEYWORDS, SessionState
-from aurora_mysql.postgresql.statement import Outcome, Plan, RowBatch, RowPlan, Statement
+from aurora_mysql.postgresql.session.settings import Settings
+from aurora_mysql.postgresql.session.transaction import SessionTransaction
+from aurora_mysql.postgresql.statement import Client, Outcome, Plan, RowBatch, RowPlan, Statement
 from aurora_mysql.postgresql.tree import SELECT
 from aurora_mysql.postgresql.write.locking_query import plan_locking_query
 from aurora_mysql.postgresql.write.planner import plan_write
+from aurora_mysql.postgresql.write.postponed import check_postponed
 from aurora_mysql.postgresql.write.substatements import plan_substatement
 from aurora_mysql.postgresql.write.truncate import plan_truncate
+from aurora_mysql.sql.context.postponed_key import PostponedKey
+from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.executor.executor import Executor
 from aurora_mysql.sql.executor.planning import MAX_REPLANS
 from aurora_mysql.util.closing_stream import close
 
@@ -36,19 +53,101 @@ _CURSOR_COMMANDS = {"DECLARE": cursors.declare, "FETCH": cursors.fetch, "MOVE": 
 _UTILITY_PLANNERS = {"COPY": plan_copy, "TRUNCATE": plan_truncate}
 
 
-class ClientSession(SessionState):
-    #: The number of statements that are running, each as a part of the one before.
-    _depth = 0
-    #: The number of the error with which the next statement's lock wait has ended in the core.
-    lock_error = 0
+class Shared(NamedTuple):
+    """What the sessions of one instance share."""
+
+    databases: MirrorDatabases
+    cache: StatementCache
+    hub: NotificationHub
+
+
+class ClientSession:
+    """One client's session. It implements `CommandSession`, and with that the planners' `Session`."""
+
+    def __init__(
+        self,
+        executor: Executor,
+        ctx: SessionContext,
+        client: Client,
+        mirror: MirrorConnection,
+        database: MirrorDatabase,
+        shared: Shared,
+    ) -> None:
+        self.executor, self.ctx, self.client = executor, ctx, client
+        #: Set by the protocol if further statements may belong to the same implicit transaction.
+        self.is_in_batch = False
+        self.sequences = SessionSequences(executor.engine, ctx)
+        mirror.is_guarded = True
+        self.settings, self.portals = Settings(ctx, mirror), Portals()
+        self.transaction = SessionTransaction(
+            executor.services, ctx, client, mirror, self.settings, self.portals, shared.hub
+        )
+        engine, transaction, settings = executor.engine, self.transaction, self.settings
+        self.mirrors = SessionMirrors(engine, ctx, transaction, settings, mirror, database, shared.databases)
+        self.prepared = PreparedStatements(self.portals)
+        self.analyser = Analyser(engine, ctx, transaction, settings, self.mirrors, self.prepared, shared.cache)
+        transaction.on_end, transaction.before_commit = self.mirrors.end_private, self._prepare_commit
+        #: The number of statements that are running, each as a part of the one before.
+        self._depth = 0
+        #: The number of the error with which the next statement's lock wait has ended in the core.
+        self.lock_error = 0
+
+    @property
+    def mirror(self) -> MirrorConnection:
+        return self.mirrors.current
+
+    @property
+    def database(self) -> MirrorDatabase:
+        return self.mirrors.database
+
+    @property
+    def now(self) -> dt.datetime:
+        return self.transaction.now
+
+    @property
+    def catalog(self) -> Catalog:
+        return self.executor.engine.catalog_of(self.ctx)
+
+    @property
+    def is_only_statement(self) -> bool:
+        return not (
+            self.transaction.is_block or self.is_in_batch or self.ctx.draft or self.mirrors.has_temporary_objects
+        )
+
+    async def enter_draft(self, command: str) -> SchemaDraft:
+        self.transaction.refuse_read_only(command)
+        return await self.transaction.enter_draft()
+
+    async def check_keys(self, start: int, is_due: Callable[[Table, ForeignKey], bool]) -> list[PostponedKey]:
+        """Check the postponed foreign keys from `start` on, and return those that are not due."""
+        await self.mirrors.follow_draft()
+        return await check_postponed(self.ctx, await self.mirrors.database.refresh(self.ctx), start, is_due)
+
+    async def _prepare_commit(self) -> None:
+        if self.transaction.postponed_keys:
+            await self.check_keys(0, lambda *_: True)
+            self.transaction.postponed_keys.clear()
+        if self.ctx.draft is not None and self.ctx.draft.has_private:
+            await drop_at_commit(self)
+
+    def check_cancelled(self) -> None:
+        if self.ctx.kill_query:
+            raise mysql_error(1317)
+
+    async def analyse(self, sql: str, param_types: Sequence[int] = ()) -> Statement:
+        return (await self.analyser.look_up(sql, tuple(param_types))).statement
+
+    async def prepare(self, name: str, sql: str, declared_types: tuple[int, ...]) -> None:
+        self.prepared.make_room(name)
+        self.prepared.by_name[name] = self.prepared.describe(await self.analyse(sql, declared_types), declared_types)
 
     async def look_up_text(self, sql: str) -> tuple[CachedStatement, Parameters]:
         """Return the statement of a simple query. Short statements that differ only in their literals share one."""
         template = make_postgresql_template(sql) if len(sql) <= MAX_BOUND_CHARS else None
-        if template is not None and not self.is_analysed(sql):
+        if template is not None and not self.analyser.is_analysed(sql):
             text, param_types, params = template
             try:
-                entry = await self.look_up(text, tuple(param_types))
+                entry = await self.analyser.look_up(text, tuple(param_types))
                 # The unit in CAST('1' AS interval hour) applies only to a literal.
                 is_same = types.INTERVAL not in entry.statement.param_types
                 if is_same and isinstance(plan := await self._find_plan(entry), RowPlan) and plan.is_short:
@@ -57,14 +156,16 @@ class ClientSession(SessionState):
                 # A parameter is not valid everywhere. The client's own text decides whether there is an error.
                 if error.is_fatal or self.ctx.kill_query:
                     raise
-        entry = await self.look_up(sql, ())
+        entry = await self.analyser.look_up(sql, ())
         if entry.statement.param_types:
             first = next(token for token in tokenize(sql) if token.kind == "parameter")
             raise PgError("42P02", f"there is no parameter {first.text}", fields={"P": str(first.start + 1)})
         return entry, ()
 
     async def execute(self, statement: Statement, params: Parameters, formats: Sequence[int]) -> Outcome:
-        return await self.run(await self.revalidate(self.describe(statement, statement.param_types)), params, formats)
+        return await self.run(
+            await self.analyser.revalidate(self.prepared.describe(statement, statement.param_types)), params, formats
+        )
 
     async def run(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         keyword, postponed = entry.statement.keyword, self.transaction.postponed_keys
@@ -91,13 +192,15 @@ class ClientSession(SessionState):
             try:
                 return await self._dispatch(entry, params, formats)
             except StalePlanError:
-                entry = await self.revalidate(self.describe(entry.statement, entry.statement.param_types))
+                entry = await self.analyser.revalidate(
+                    self.prepared.describe(entry.statement, entry.statement.param_types)
+                )
         raise mysql_error(1412)
 
     async def _dispatch(self, entry: CachedStatement, params: Parameters, formats: Sequence[int]) -> Outcome:
         statement = entry.statement
         if entry.needs_facts:
-            await self.database.load_facts(self.ctx)
+            await self.mirrors.database.load_facts(self.ctx)
         if statement.keyword in _CURSOR_COMMANDS:
             return await _CURSOR_COMMANDS[statement.keyword](self, statement, params, formats)
         # A write may reach functions through defaults, domains and triggers.
@@ -105,7 +208,7 @@ class ClientSession(SessionState):
             statement.tree is not None and statement.tree["commandType"] != SELECT
         )
         added = statement.schema.added
-        self.mirror.checks_functions = bool(added and added.functions and (entry.calls_functions or is_write))
+        self.mirrors.current.checks_functions = bool(added and added.functions and (entry.calls_functions or is_write))
         if entry.reads_tables or statement.keyword in _UTILITY_PLANNERS:
             await self.transaction.enter_engine()
             entry.plan = entry.plan or await self._plan(statement)
@@ -146,7 +249,7 @@ class ClientSession(SessionState):
         query = plan.rows if isinstance(plan := await self._find_plan(entry), QueryPlan) else None
         if query is not None and (rows := await query.encode(self, params, formats)) is not None:
             return Outcome("SELECT", rows)
-        mirror = self.own_mirror if entry.changes_settings else self.mirror
+        mirror = self.mirrors.own if entry.changes_settings else self.mirrors.current
         outcome = await relay(self, mirror, entry.statement, params, formats)
         if entry.changes_settings:
             if not isinstance(outcome.rows, RowBatch):
