@@ -13,7 +13,8 @@ from aurora_mysql.postgresql.server.native_session import NativeSession
 from aurora_mysql.postgresql.session.native_statements import NativeCaches
 from aurora_mysql.postgresql.session.protocol import MessageHandler
 from aurora_mysql.postgresql.session.session import ClientSession
-from aurora_mysql.session.mysql.server import NATIVE_IDLE_S, SqlServer
+from aurora_mysql.session.mysql.registry import NATIVE_IDLE_S
+from aurora_mysql.session.mysql.server import SqlServer
 from aurora_mysql.sql.context.session import SessionContext
 
 #: A session that has left the core waits for its client again by then.

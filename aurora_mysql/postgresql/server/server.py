@@ -24,9 +24,8 @@ from aurora_mysql.postgresql.session.functions import answer_call
 from aurora_mysql.postgresql.session.native_statements import NativeCaches
 from aurora_mysql.postgresql.session.notifications import NotificationHub
 from aurora_mysql.postgresql.session.recording import convert_exception
-from aurora_mysql.postgresql.session.session import ClientSession
+from aurora_mysql.postgresql.session.session import ClientSession, Shared
 from aurora_mysql.postgresql.session.settings import prepare_startup
-from aurora_mysql.postgresql.session.state import Shared
 from aurora_mysql.session.mysql.channel_types import ProxiedClient
 from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS
 from aurora_mysql.session.mysql.server import SqlServer
@@ -123,7 +122,9 @@ class PostgresqlServer:
         opened_s = loop.time()
         while channel in self._logins:
             now_s = loop.time()
-            remaining_s = self._server.compute_login_deadline_s(opened_s, channel.read_since_s or now_s) - now_s
+            remaining_s = (
+                self._server.connections.compute_login_deadline_s(opened_s, channel.read_since_s or now_s) - now_s
+            )
             if remaining_s <= 0:
                 channel.close()
                 return
@@ -152,17 +153,17 @@ class PostgresqlServer:
     def _check_limits(self, user: User, connection_id: int) -> None:
         if self._server.is_draining:
             raise mysql_error(1053)
-        if not self._server.admits(user) or len(self._by_cancel_key) >= MAX_SESSIONS:
-            raise self._server.refuse_over_limit()
-        self._services.logins.admit(user, lambda: self._server.count_sessions(user, connection_id))
+        if not self._server.connections.admits(user) or len(self._by_cancel_key) >= MAX_SESSIONS:
+            raise self._server.connections.refuse_over_limit()
+        self._services.logins.admit(user, lambda: self._server.connections.count_sessions(user, connection_id))
 
     def _register(self, channel: Channel, ctx: SessionContext, cleanup: AsyncExitStack) -> Connection:
         ctx.tls = channel.tls is not None
         self._executor.begin_session(ctx)
         self._services.processes.add(ctx)
         cleanup.callback(self._server.end_session, ctx)
-        connection = self._server.other_sessions[ctx.connection_id] = Connection(self._server, channel, ctx)
-        cleanup.callback(self._server.other_sessions.pop, ctx.connection_id)
+        connection = self._server.connections.other_sessions[ctx.connection_id] = Connection(self._server, channel, ctx)
+        cleanup.callback(self._server.connections.other_sessions.pop, ctx.connection_id)
         self._by_cancel_key[connection.cancel_key] = ctx
         cleanup.callback(self._by_cancel_key.pop, connection.cancel_key)
         return connection

@@ -7,6 +7,7 @@ from contextlib import aclosing
 from aurora_mysql.binlog.commands import COM_BINLOG_DUMP, COM_BINLOG_DUMP_GTID, Registration
 from aurora_mysql.binlog.wire import BinlogError
 from aurora_mysql.errors import mysql_error, unsupported
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.sql.access import privileges
@@ -15,26 +16,28 @@ from aurora_mysql.sql.access import privileges
 DUMP_COMMANDS = {COM_BINLOG_DUMP: "Binlog Dump", COM_BINLOG_DUMP_GTID: "Binlog Dump GTID"}
 
 
-def _check_access(handler: ResponseWriter) -> None:
-    if handler.password_expired:
+def _check_access(client: Client) -> None:
+    if client.password_expired:
         raise mysql_error(1820)
-    privileges.check(handler.server.services.engine.catalog, handler.ctx, [("REPLICATION SLAVE", "", "")])
+    privileges.check(client.server.services.engine.catalog, client.ctx, [("REPLICATION SLAVE", "", "")])
 
 
-def register_replica(handler: ResponseWriter, payload: bytes) -> None:
-    _check_access(handler)
+def register_replica(responses: ResponseWriter, payload: bytes) -> None:
+    client = responses.client
+    _check_access(client)
     try:
         replica = Registration.decode(payload[1:])
     except BinlogError:
         raise mysql_error(1835) from None
-    handler.ctx.registered_replica = replica.server_id, replica.host, replica.port
-    handler.send_ok()
+    client.ctx.registered_replica = replica.server_id, replica.host, replica.port
+    responses.send_ok()
 
 
-def start_dump(handler: ResponseWriter, payload: bytes) -> None:
+def start_dump(responses: ResponseWriter, payload: bytes) -> None:
     """Send events until the client leaves, or to the end of the log if it asked not to wait."""
-    _check_access(handler)
-    connection, ctx, binlog = handler.connection, handler.ctx, handler.server.services.binlog
+    client = responses.client
+    _check_access(client)
+    connection, ctx, binlog = client.connection, client.ctx, client.server.services.binlog
     if connection.is_link:
         raise unsupported("reading the binary log through a routed connection; use the cluster endpoint")
     if binlog is None:
@@ -50,6 +53,6 @@ def start_dump(handler: ResponseWriter, payload: bytes) -> None:
                     packets.append(packet)
                 connection.write(b"".join(packets))
                 await connection.drain()
-        handler.send_eof()
+        responses.send_eof()
 
-    connection.start(send())
+    client.runner.start(send())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.prepared_statements import PreparedStatements
 from aurora_mysql.session.mysql.protocol.client_packets import parse_change_user
 from aurora_mysql.session.mysql.protocol.session_tracking import SessionTracker
@@ -21,19 +22,20 @@ from aurora_mysql.sql.context.session import SessionContext
 log = logging.getLogger(__name__)
 
 
-async def change_user(handler: ResponseWriter, statements: PreparedStatements, payload: bytes) -> None:
+async def change_user(responses: ResponseWriter, statements: PreparedStatements, payload: bytes) -> None:
     """Authenticate again and replace the session. A failed login closes the connection.
 
     Raises:
         ConnectionError: the client disconnected.
     """
-    connection = handler.connection
+    client = responses.client
+    connection = client.connection
     server = connection.server
     host = display_host(connection.peer_host)
     request = None
     try:
-        request = parse_change_user(payload, handler.capabilities, handler.collation_id)
-        request.capabilities = handler.capabilities
+        request = parse_change_user(payload, client.capabilities, client.collation_id)
+        request.capabilities = client.capabilities
         request.collation_id = server.services.logins.choose_collation_id(request.collation_id)
         user = await server.authenticator.login(
             connection, request, connection.scramble, connection.peer_host, host, new_exchange=True
@@ -42,13 +44,13 @@ async def change_user(handler: ResponseWriter, statements: PreparedStatements, p
         check_account_limits(connection, user)
         statements.clear()
         ctx = new_context(connection, user, request)
-        ctx.multi_statements = handler.ctx.multi_statements
-        await _replace_session(handler, ctx)
-        handler.password_expired = expired
-        handler.collation_id = request.collation_id
+        ctx.multi_statements = client.ctx.multi_statements
+        await _replace_session(client, ctx)
+        client.password_expired = expired
+        client.collation_id = request.collation_id
         if request.database:
             await server.executor.change_database(ctx, request.database)
-        handler.apply_limits()
+        client.apply_limits()
     except ConnectionError as exc:
         report_failed_login(connection, request, exc)
         raise
@@ -59,20 +61,20 @@ async def change_user(handler: ResponseWriter, statements: PreparedStatements, p
         connection.close(exc)
         return
     server.services.connection_events.report_login(ctx)
-    if handler.tracker is not None:
-        handler.tracker = SessionTracker(ctx, handler.tracker.list_statements)
-    handler.send_ok()
+    if client.tracker is not None:
+        client.tracker = SessionTracker(ctx, client.tracker.list_statements)
+    responses.send_ok()
 
 
-async def _replace_session(handler: ResponseWriter, ctx: SessionContext) -> None:
+async def _replace_session(client: Client, ctx: SessionContext) -> None:
     """End the old session, and give its connection id to `ctx`."""
-    old = handler.ctx
-    await handler.executor.close_session(old)
-    handler.server.services.connection_events.report_disconnect(old)
+    old = client.ctx
+    await client.executor.close_session(old)
+    client.server.services.connection_events.report_disconnect(old)
     ctx.killed = ctx.kill_query = old.killed
-    handler.ctx = ctx
-    processes = handler.server.services.processes
+    client.ctx = ctx
+    processes = client.server.services.processes
     processes.remove(ctx.connection_id)
     processes.add(ctx)
     processes.total_connections -= 1  # it is the same connection
-    ctx.on_kill.append(handler.connection.handle_kill)
+    ctx.on_kill.append(client.connection.handle_kill)

@@ -13,7 +13,7 @@ from aurora_mysql.engine.waits import Wait
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.session.mysql import binlog_dump
 from aurora_mysql.session.mysql.change_user import change_user
-from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.native_session import NativeSession
 from aurora_mysql.session.mysql.prepared_statements import PreparedStatements
 from aurora_mysql.session.mysql.protocol import server_packets
@@ -29,7 +29,6 @@ from aurora_mysql.session.mysql.session_setup import apply_charset
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
 from aurora_mysql.sql.context.quarantine import identify, refuse_if_quarantined
-from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.executor.caches.text_cache import cut
 from aurora_mysql.sql.parse.text_patterns import Cut
 from aurora_mysql.sql.result import Result
@@ -42,53 +41,45 @@ _UNCOUNTED = frozenset((0x0E, 0x09, 0x16, 0x1A))
 _PASSWORD_CHANGE = re.compile(r"\s*(alter\s+user|set)\b", re.IGNORECASE)
 
 
-class CommandHandler(ResponseWriter):
+class CommandHandler:
     """Runs the commands of one session, one at a time."""
 
-    def __init__(
-        self,
-        connection: Channel,
-        ctx: SessionContext,
-        capabilities: int,
-        collation_id: int,
-        *,
-        password_expired: bool = False,
-    ) -> None:
-        super().__init__(connection, ctx, capabilities, collation_id, password_expired=password_expired)
-        self.shared = SharedStatements(self)
-        self.native = NativeSession(self, self.shared)
-        self.statements = PreparedStatements(self, self.shared, self.native)
-        if self.tracker is not None:
-            self.tracker.list_statements = lambda: tuple(self.statements.ids)
-        self._status = connection.server.services.status
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self._connection, self._server, self._executor = client.connection, client.server, client.executor
+        self.responses = ResponseWriter(client)
+        self.shared = SharedStatements(client)
+        self.native = NativeSession(client, self.shared)
+        self.statements = PreparedStatements(self.responses, self.shared, self.native)
+        if client.tracker is not None:
+            client.tracker.list_statements = lambda: tuple(self.statements.ids)
+        self._status = client.server.services.status
 
     # --- lifecycle ---
 
     def begin(self) -> None:
         """Add the session to the process list and register its KILL callback."""
-        self.server.services.processes.add(self.ctx)
-        self.ctx.on_kill.append(self.connection.handle_kill)
+        self._server.services.processes.add(self.client.ctx)
+        self.client.ctx.on_kill.append(self._connection.handle_kill)
 
     def end(self) -> None:
         """End the session. Clearing all attributes breaks reference cycles, so memory is freed immediately."""
-        self.server.services.connection_events.report_disconnect(self.ctx)
-        self.server.end_session(self.ctx)
+        self._server.services.connection_events.report_disconnect(self.client.ctx)
+        self._server.end_session(self.client.ctx)
         self.statements.clear()
+        self.responses.on_result = None
         vars(self).clear()
 
     def mark_idle(self) -> None:
         """End the command, and produce the record of its last statement."""
-        ctx, self.on_result = self.ctx, None
+        ctx, self.responses.on_result = self.client.ctx, None
         if ctx.running is not None:
             self.native.lookup.refine_reason(ctx.running)
-            self.server.services.statements.end(ctx)
+            self._server.services.statements.end(ctx)
         ctx.command = "Sleep"
         ctx.info = None
         ctx.state = ""
         ctx.command_started_s = time.time()
-
-    def wait_timeout_s(self) -> float:
-        return float(self.executor.session_variable(self.ctx, "wait_timeout"))
 
     def dispatch(self, payload: bytes) -> bytes | None:
         """Start one command. Return its complete response if that is known in advance, else None.
@@ -101,13 +92,13 @@ class CommandHandler(ResponseWriter):
         code = payload[0] if payload else -1
         if code == 0x01:
             self._status["Questions"] += 1
-            self.connection.close()
+            self._connection.close()
             return None
         if code == 0x17:
             self.statements.identify_execution(payload).call(self._execute, payload)
             return None
         if code == 0x03:
-            identify(self.ctx, payload).call(self._query, payload)
+            identify(self.client.ctx, payload).call(self._query, payload)
             return None
         if code == 0x16:
             data = self.statements.try_prepare_cached(payload)
@@ -125,7 +116,7 @@ class CommandHandler(ResponseWriter):
 
     def _begin(self, *, counted: bool = True) -> None:
         """Reset the per-command state before Python runs a command."""
-        ctx = self.ctx
+        ctx = self.client.ctx
         ctx.kill_query = ctx.killed
         ctx.wire_format = ""
         ctx.command_started_s = time.time()
@@ -147,104 +138,109 @@ class CommandHandler(ResponseWriter):
             self._run_long(payload)
             return
         # Some clients include the C string's terminating NUL in the SQL text.
-        sql = self.decode(payload[1:].rstrip(b"\0"))
-        normalized = cut(sql) if "\\" not in sql or self.ctx.settings.backslash_escapes else None
+        sql = self.client.decode(payload[1:].rstrip(b"\0"))
+        normalized = cut(sql) if "\\" not in sql or self.client.ctx.settings.backslash_escapes else None
         if self.native.try_query(payload, sql, normalized):
             return
         self._begin()
-        record_statement(self, self.shared, payload, sql)
+        record_statement(self.responses, self.shared, payload, sql)
         self.run_text(sql, normalized)
 
     def run_text(self, sql: str, normalized: Cut | None = None) -> None:
         """Run SQL text: eagerly if `normalized` is in the text cache, otherwise as a task."""
-        ctx = self.ctx
+        ctx = self.client.ctx
         ctx.command = "Query"
         ctx.state = "executing"
         ctx.info = sql
         ctx.wire_format = "text"
-        self.server.services.statements.begin(ctx, "Query", sql)
+        self._server.services.statements.begin(ctx, "Query", sql)
         refuse_if_quarantined()
-        if self.password_expired:
+        if self.client.password_expired:
             self._check_sandbox(sql)
         else:
-            work = self.executor.try_run_cached(ctx, sql, normalized)
+            work = self._executor.try_run_cached(ctx, sql, normalized)
             if work is not None:
-                self.connection.start_eagerly(self._await_and_send(work))
+                self.client.runner.start_eagerly(self._await_and_send(work))
                 return
         ctx.wait = Wait.PLANNING  # which includes the wait for the event loop, until the statement runs
-        self.connection.start(self._run_text(sql))
+        self.client.runner.start(self._run_text(sql))
 
     def _run_long(self, payload: bytes) -> None:
         """Run a long query, decoding it in a thread: BLOB literals are invalid text, which is slow to decode."""
-        ctx = self.ctx
+        ctx = self.client.ctx
         ctx.command, ctx.state, ctx.info, ctx.wire_format = "Query", "executing", "", "text"
 
-        running = self.server.services.statements.begin(ctx, "Query", "")
+        running = self._server.services.statements.begin(ctx, "Query", "")
 
         async def work() -> None:
             codec = detect_codec(payload, ctx.variables.get("character_set_client"), 1)
             sql = ctx.info = running.sql = await asyncio.to_thread(decode_long, payload, codec, 1)
             refuse_if_quarantined()
-            if self.password_expired:
+            if self.client.password_expired:
                 self._check_sandbox(sql)
             await self._run_text(sql)
 
         ctx.wait = Wait.PLANNING
-        self.connection.start(work())
+        self.client.runner.start(work())
 
     async def _await_and_send(self, work: Coroutine[Any, Any, Result]) -> None:
         """Await and send the result of a single-statement command."""
         result = await work
-        if not self.try_send(result):
-            await self.send_result(result)
+        if not self.responses.try_send(result):
+            await self.responses.send_result(result)
 
     def _check_sandbox(self, sql: str) -> None:
-        account = self.executor.find_account(self.ctx.user.user, self.ctx.user.host)
-        self.password_expired = account is not None and self.server.services.logins.has_password_expired(account)
-        if self.password_expired and not _PASSWORD_CHANGE.match(sql):
+        account = self._executor.find_account(self.client.ctx.user.user, self.client.ctx.user.host)
+        self.client.password_expired = account is not None and self._server.services.logins.has_password_expired(
+            account
+        )
+        if self.client.password_expired and not _PASSWORD_CHANGE.match(sql):
             raise mysql_error(1820)
 
     async def _run_text(self, sql: str) -> None:
-        await self.connection.server.admission.wait_for_slot()
+        await self._server.admission.wait_for_slot()
         await self.native.lookup.compile_folded()
-        await self.send_all(self.executor.execute(self.ctx, sql))
+        await self.responses.send_all(self._executor.execute(self.client.ctx, sql))
 
     # --- other commands ---
 
     def _ping(self, _payload: bytes) -> None:
-        self.ctx.command = "Ping"
-        self.connection.send(server_packets.ok(self.executor.status_flags(self.ctx)))
+        self.client.ctx.command = "Ping"
+        self._connection.send(server_packets.ok(self._executor.status_flags(self.client.ctx)))
 
     def _init_db(self, payload: bytes) -> None:
-        self.ctx.command = "Init DB"
+        self.client.ctx.command = "Init DB"
         self._refuse_in_sandbox()
 
         async def work() -> None:
-            await self.executor.change_database(self.ctx, self.decode(payload[1:]))
-            self.server.services.connection_events.report_database_change(self.ctx)
-            self.send_ok()
+            await self._executor.change_database(self.client.ctx, self.client.decode(payload[1:]))
+            self._server.services.connection_events.report_database_change(self.client.ctx)
+            self.responses.send_ok()
 
-        self.connection.start_eagerly(work())
+        self.client.runner.start_eagerly(work())
 
     def _refuse_in_sandbox(self) -> None:
-        if self.password_expired:
+        if self.client.password_expired:
             self._check_sandbox("")
 
     def _field_list(self, payload: bytes) -> None:
-        self.ctx.command = "Field List"
+        self.client.ctx.command = "Field List"
         self._refuse_in_sandbox()
         reader = Reader(payload, 1)
-        table = self.decode(reader.null_terminated())
-        wildcard = self.decode(reader.rest())
+        table = self.client.decode(reader.null_terminated())
+        wildcard = self.client.decode(reader.rest())
 
         async def work() -> None:
-            columns = await self.executor.field_list(self.ctx, table, wildcard)
-            collation = self.results_collation()
+            columns = await self._executor.field_list(self.client.ctx, table, wildcard)
+            collation = self.client.results_collation()
             # 0xFB means no default value, which MySQL 8 sends for most columns.
-            out = [self._packet(server_packets.column_definition(column, collation) + b"\xfb") for column in columns]
-            self.connection.write(b"".join(out) + self.end_of_rows(0, 0))
+            out = [
+                self.responses.frame_packet(server_packets.column_definition(column, collation) + b"\xfb")
+                for column in columns
+            ]
+            self._connection.write(b"".join(out) + self.responses.end_of_rows(0, 0))
 
-        self.connection.start(work())
+        self.client.runner.start(work())
 
     def _refresh(self, payload: bytes) -> None:
         """Handle COM_REFRESH (``mysqladmin refresh``) as the equivalent FLUSH statement."""
@@ -253,8 +249,8 @@ class CommandHandler(ResponseWriter):
         self.run_text(f"FLUSH {', '.join(names or ['STATUS'])}")
 
     def _statistics(self, _payload: bytes) -> None:
-        self.ctx.command = "Statistics"
-        self.connection.send(self.server.statistics_text().encode())
+        self.client.ctx.command = "Statistics"
+        self._connection.send(self._server.statistics_text().encode())
 
     def _process_info(self, _payload: bytes) -> None:
         self.run_text("SHOW PROCESSLIST")
@@ -265,36 +261,36 @@ class CommandHandler(ResponseWriter):
 
     def _debug(self, _payload: bytes) -> None:
         """Handle COM_DEBUG. MySQL dumps its state to the error log; this server only checks the privilege."""
-        if not self.server.is_administrator(self.ctx.user):
+        if not self._server.is_administrator(self.client.ctx.user):
             raise mysql_error(1227, "SUPER")
-        self.send_eof()
+        self.responses.send_eof()
 
     def _set_option(self, payload: bytes) -> None:
-        self.ctx.command = "Set option"
+        self.client.ctx.command = "Set option"
         option = Reader(payload, 1).uint(2)
         if option > 1:
             raise mysql_error(1047)
-        self.ctx.multi_statements = option == 0
-        self.send_eof()
+        self.client.ctx.multi_statements = option == 0
+        self.responses.send_eof()
 
     def _reset_connection(self, payload: bytes) -> None:
-        self.ctx.command = "Reset Connection"
-        record_command(self, self.shared, payload)
+        self.client.ctx.command = "Reset Connection"
+        record_command(self.responses, self.shared, payload)
 
         async def work() -> None:
             self.statements.clear()
-            await self.executor.reset_session(self.ctx)
-            apply_charset(self.ctx, self.collation_id)
-            if self.connection.handle_kill not in self.ctx.on_kill:
-                self.ctx.on_kill.append(self.connection.handle_kill)
-            self.apply_limits()
-            self.send_ok()
+            await self._executor.reset_session(self.client.ctx)
+            apply_charset(self.client.ctx, self.client.collation_id)
+            if self._connection.handle_kill not in self.client.ctx.on_kill:
+                self.client.ctx.on_kill.append(self._connection.handle_kill)
+            self.client.apply_limits()
+            self.responses.send_ok()
 
-        self.connection.start(work())
+        self.client.runner.start(work())
 
     def _change_user(self, payload: bytes) -> None:
-        self.ctx.command = "Change user"
-        self.connection.start(change_user(self, self.statements, payload[1:]))
+        self.client.ctx.command = "Change user"
+        self.client.runner.start(change_user(self.responses, self.statements, payload[1:]))
 
 
 _COMMANDS: dict[int, Callable[[CommandHandler, bytes], None]] = {
@@ -313,6 +309,8 @@ _COMMANDS: dict[int, Callable[[CommandHandler, bytes], None]] = {
     0x1B: CommandHandler._set_option,
     0x1C: lambda handler, payload: handler.statements.fetch(payload),
     0x1F: CommandHandler._reset_connection,
-    COM_REGISTER_SLAVE: binlog_dump.register_replica,
-    **dict.fromkeys(binlog_dump.DUMP_COMMANDS, binlog_dump.start_dump),
+    COM_REGISTER_SLAVE: lambda handler, payload: binlog_dump.register_replica(handler.responses, payload),
+    **dict.fromkeys(
+        binlog_dump.DUMP_COMMANDS, lambda handler, payload: binlog_dump.start_dump(handler.responses, payload)
+    ),
 }

@@ -3,34 +3,38 @@
 from __future__ import annotations
 
 import asyncio
+import logging
+import sys
 import time
-from abc import abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, cast
 
 from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.core._native import Session
-from aurora_mysql.core.types import LinkOptions
-from aurora_mysql.errors import MySQLError
+from aurora_mysql.core.types import Departure, LinkOptions
+from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.session.mysql.auth import new_scramble
-from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
+from aurora_mysql.session.mysql.command_runner import CommandRunner
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.login import log_in
-from aurora_mysql.session.mysql.packet_channel import LINGER_S
+from aurora_mysql.session.mysql.packet_channel import LINGER_S, PacketChannel
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.client_packets import is_tls_request
 from aurora_mysql.session.mysql.protocol.compression import frame_as_client
 from aurora_mysql.session.mysql.protocol.constants import CLIENT_SSL, SERVER_CAPABILITIES
 from aurora_mysql.session.mysql.protocol.wire import frames
 from aurora_mysql.session.mysql.relay import Relay
-from aurora_mysql.session.mysql.server_state import ServerState
+from aurora_mysql.session.mysql.server_state import ServerState, SessionLimits
 from aurora_mysql.session.mysql.session_setup import report_failed_login
 from aurora_mysql.session.mysql.session_transfer import RESUME, resume, try_serialize_session
 from aurora_mysql.session.mysql.transfer_gate import TransferGate
+from aurora_mysql.session.tls import TlsContext
 from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
 from aurora_mysql.util.addresses import get_local_port
+
+log = logging.getLogger(__name__)
 
 #: The status variable that counts the clients that no security group allowed.
 FIREWALL_REFUSALS = "Connection_errors_security_group"
@@ -49,34 +53,49 @@ class Forwarding(Protocol):
     def can_transfer(self) -> bool: ...
 
 
-class ConnectionOwner(ServerState):
-    """A server that keeps a registry of its connections. `SqlServer` implements and documents the methods."""
+class Registry(SessionLimits, Protocol):
+    """The part of `ConnectionRegistry` that a connection uses."""
 
-    #: None if this server can't forward writes.
-    create_forwarder: Callable[[Connection], Forwarding] | None = None
+    def connection_opened(self, connection: Connection, *, is_draining: bool) -> MySQLError | None: ...
+    def session_opened(self, connection: Connection) -> None: ...
+    def connection_closed(self, connection: Connection, *, aborted: bool) -> None: ...
+
+
+class ConnectionOwner(ServerState, Protocol):
+    """The part of `SqlServer` that a connection uses."""
+
+    create_forwarder: Callable[[Connection], Forwarding] | None
     firewall: Firewall
     transfer_gate: TransferGate
+    is_draining: bool
+    is_transferring: bool
+    awake_until_s: float
+    on_waking: Callable[[], None]
 
-    @abstractmethod
-    def connection_opened(self, connection: Connection) -> MySQLError | None: ...
-    @abstractmethod
-    def session_opened(self, connection: Connection) -> None: ...
-    @abstractmethod
-    def connection_closed(self, connection: Connection, *, aborted: bool) -> None: ...
-    @abstractmethod
+    @property
+    def connections(self) -> Registry: ...
     def try_release_session(self, connection: Connection, command: bytes | None = None) -> bool: ...
 
 
-class Connection(Channel):
-    """A client connection. All methods run on the event loop."""
+class Connection(PacketChannel):
+    """A client connection on an instance. All methods run on the event loop."""
 
-    server: ConnectionOwner
+    #: True if the peer is the router or a reader that forwards a client's commands.
+    is_link = False
 
     def __init__(self, server: ConnectionOwner, proxied: ProxiedClient | None = None) -> None:
-        super().__init__(server, proxied)
+        super().__init__(server.settings, server.services.status, server.handshakes, proxied)
+        self.server = server
+        self.connection_id = server.services.processes.next_id()
+        #: Runs the login. Like `handler`, it refers to this connection, so the end of the session drops it.
+        self._login: CommandRunner | None = None
         self.handler: CommandHandler | None = None
         self.forwarder: Forwarding | None = None
         self._may_log_in = True
+
+    @property
+    def tls_context(self) -> TlsContext | None:
+        return self.server.tls_context
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         transport = cast(asyncio.Transport, transport)
@@ -108,7 +127,7 @@ class Connection(Channel):
         return None if self.is_unix_socket else get_local_port(transport)
 
     def _greet(self) -> None:
-        refusal = self.server.connection_opened(self)
+        refusal = self.server.connections.connection_opened(self, is_draining=self.server.is_draining)
         if refusal is not None:
             self.send(server_packets.error(refusal, greeted=False))
             report_failed_login(self, None, refusal)
@@ -129,10 +148,10 @@ class Connection(Channel):
         self._transport = None
         self._buffer.clear()
         self._wake(ConnectionResetError("client went away"))
-        self.server.connection_closed(self, aborted=aborted)
+        self.server.connections.connection_closed(self, aborted=aborted)
         if self.busy:
             if self.handler is not None:
-                self.handler.ctx.interrupt(whole_connection=True)
+                self.handler.client.ctx.interrupt(whole_connection=True)
         else:
             self._end_session()
 
@@ -144,7 +163,8 @@ class Connection(Channel):
         if is_tls_request(payload) and self.try_start_tls():
             return
         self.phase = Phase.LOGIN
-        self.start_eagerly(
+        self._login = CommandRunner(self)
+        self._login.start_eagerly(
             (resume if payload.startswith(RESUME) else log_in)(self, payload, self.logged_in), is_short=True
         )
         if not self.busy:
@@ -160,13 +180,13 @@ class Connection(Channel):
             raise ConnectionResetError("connection closed")
         self.handler = handler
         self.phase = Phase.COMMAND
-        self.server.session_opened(self)
+        self.server.connections.session_opened(self)
 
     def _handle_command(self, payload: bytes) -> None:
         assert self.handler is not None
         if self.server.is_transferring and self.server.try_release_session(self, payload):
             return
-        if self.forwarder is None and self.handler.ctx.variables.get(READ_CONSISTENCY):
+        if self.forwarder is None and self.handler.client.ctx.variables.get(READ_CONSISTENCY):
             create = self.server.create_forwarder
             if create is not None and not self.server.services.engine.is_writer:
                 self.forwarder = create(self)
@@ -178,10 +198,24 @@ class Connection(Channel):
 
     @property
     def may_use_core(self) -> bool:
+        """True if the core may run the session's commands."""
         return not self.server.is_draining
 
     def try_lend_socket(self, session: Session, link: LinkOptions | None) -> bool:
-        return self.forwarder is None and super().try_lend_socket(session, link)
+        """Let a thread of the core serve the idle connection until :meth:`take_back`. Raises OSError."""
+        if self.forwarder is not None or (lendable := self.find_lendable_socket()) is None:
+            return False
+        session.lend_socket(*lendable, link, b"")
+        self.pause_for_lending()
+        return True
+
+    def take_back(self, left: Departure, *, was_lent: bool) -> None:
+        """Continue where the core has stopped. Commands run in a later event loop iteration."""
+        transport, was_waiting = self._transport, self.busy
+        self.busy = left.commit is not None or left.failed is not None
+        if transport is None or transport.is_closing() or not (was_lent or was_waiting):
+            return
+        self.resume_after_lending(left.unread, left.unsent, is_broken=left.is_broken, was_paused=was_lent)
 
     def leave_core(self) -> None:
         """Take the session and its socket back from the native core, if it is there."""
@@ -195,7 +229,7 @@ class Connection(Channel):
 
     def get_idle_timeout_s(self) -> float:
         assert self.handler is not None
-        return self.handler.wait_timeout_s()
+        return self.handler.client.wait_timeout_s()
 
     def run_here(self, payload: bytes) -> None:
         """Run a command on this instance."""
@@ -212,7 +246,7 @@ class Connection(Channel):
                 self.write(answer)
                 self._expected = 0
                 self.idle_since_s = self.loop.time()
-                handler.ctx.command_started_s = time.time()
+                handler.client.ctx.command_started_s = time.time()
                 return
         except MySQLError as exc:
             self.send_error(exc)
@@ -230,7 +264,7 @@ class Connection(Channel):
             handler.mark_idle()
         if self.phase == Phase.CLOSED:
             self._end_session()
-        elif self.phase != Phase.COMMAND or (handler is not None and handler.ctx.killed):
+        elif self.phase != Phase.COMMAND or (handler is not None and handler.client.ctx.killed):
             self.close()  # a failed login or a killed session
 
     def try_transfer(self, command: bytes | None) -> Coroutine[Any, Any, None] | None:
@@ -243,7 +277,7 @@ class Connection(Channel):
         session = None if self.handler is None else try_serialize_session(self.handler)
         if self.handler is None or session is None or self._transport is None:
             return None
-        self.server.services.connection_events.release(self.handler.ctx)
+        self.server.services.connection_events.release(self.handler.client.ctx)
         self._flush_compression()
         transport, self._transport = self._transport, None
         listener = transport.get_extra_info("sockname") if self._proxied is None else self._proxied.listener
@@ -271,7 +305,7 @@ class Connection(Channel):
             self.sequence = 0
         self.close(None if self.busy else error)
         if running and self.handler is not None:
-            self.handler.ctx.interrupt(whole_connection=True)
+            self.handler.client.ctx.interrupt(whole_connection=True)
 
     def handle_kill(self) -> None:
         """Handle KILL. This is the session's on_kill callback."""
@@ -279,7 +313,7 @@ class Connection(Channel):
         handler = self.handler
         if self.forwarder is not None:
             self.forwarder.handle_interrupt()
-        if handler is None or not handler.ctx.killed or self.phase == Phase.CLOSED:
+        if handler is None or not handler.client.ctx.killed or self.phase == Phase.CLOSED:
             return
         if not self.busy:
             self.close()
@@ -288,22 +322,35 @@ class Connection(Channel):
         self._wake(ConnectionAbortedError("connection killed"))
         self.loop.call_later(LINGER_S, self.close)
 
-    def _note_failure(self, errno: int) -> None:
+    def send_error(self, exc: MySQLError) -> None:
+        self.note_failure(exc.errno)
+        super().send_error(exc)
+
+    def send_internal_error(self, error: Exception | None = None) -> None:
+        """Log an unexpected exception (by default the one being handled) and send the client a generic error."""
+        if isinstance(error or sys.exception(), MemoryError):
+            log.warning("connection %d: out of memory while running a command", self.connection_id)
+            self.send_error(mysql_error(1041))
+            return
+        log.error("connection %d: command failed unexpectedly", self.connection_id, exc_info=error or True)
+        self.send_error(mysql_error(1815, "unexpected failure, see the server's log"))
+
+    def note_failure(self, errno: int) -> None:
         """Store the error number in the record of the running statement, if there is one."""
-        if self.handler is not None and self.handler.ctx.running is not None:
-            self.handler.ctx.running.errno = errno
+        if self.handler is not None and self.handler.client.ctx.running is not None:
+            self.handler.client.ctx.running.errno = errno
 
     def _results_codec(self) -> str:
-        return self.handler.results_codec() if self.handler is not None else "utf-8"
+        return self.handler.client.results_codec() if self.handler is not None else "utf-8"
 
     def _handle_closed(self, *, aborted: bool) -> None:
-        self.server.connection_closed(self, aborted=aborted)
+        self.server.connections.connection_closed(self, aborted=aborted)
         if not self.busy:
             self._end_session()
 
     def _end_session(self) -> None:
         """Release the session's resources exactly once, after its last command has ended."""
         self.stop_forwarding()
-        handler, self.handler = self.handler, None
+        handler, self.handler, self._login = self.handler, None, None
         if handler is not None:
             handler.end()

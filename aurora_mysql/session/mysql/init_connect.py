@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 
 from aurora_mysql.engine.time_slice import ensure_task
 from aurora_mysql.errors import MySQLError, mysql_error
-from aurora_mysql.session.mysql.responses import ResponseWriter
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.sql.access.privileges import accounts_of, has_privilege
 from aurora_mysql.sql.result import EncodedResult, LocalInfile, Result, ResultSet
 from aurora_mysql.util.closing_stream import close
@@ -15,14 +15,14 @@ from aurora_mysql.util.closing_stream import close
 log = logging.getLogger(__name__)
 
 
-async def run_init_connect(handler: ResponseWriter) -> None:
+async def run_init_connect(client: Client) -> None:
     """Run the statements with the session's privileges, and discard their results. Raises 1184 if one fails.
 
     Administrators are exempt, so that they can correct the variable. So is a client that must change its password.
     """
-    services, ctx = handler.server.services, handler.ctx
+    services, ctx = client.server.services, client.ctx
     sql = services.logins.init_sql
-    if not sql or handler.password_expired:
+    if not sql or client.password_expired:
         return
     catalog = services.engine.catalog
     if has_privilege(catalog, accounts_of(catalog, ctx), "CONNECTION_ADMIN", "", ""):
@@ -31,7 +31,7 @@ async def run_init_connect(handler: ResponseWriter) -> None:
     ctx.command, ctx.state, ctx.info = "Query", "Execution of init_command", sql
     multi_statements, ctx.multi_statements = ctx.multi_statements, True
     services.statements.begin(ctx, "Query", sql)
-    results = handler.executor.execute(ctx, sql)
+    results = client.executor.execute(ctx, sql)
     try:
         async for result in results:
             await _discard(result)
@@ -39,8 +39,8 @@ async def run_init_connect(handler: ResponseWriter) -> None:
         log.warning("connection %d: init_connect failed with error %d", ctx.connection_id, error.errno)
         if ctx.running is not None:
             ctx.running.errno = error.errno
-        client = (ctx.connection_id, ctx.database or "unconnected", ctx.login_user, ctx.login_host)
-        raise mysql_error(1184, *client, "init_connect command failed") from error
+        who = (ctx.connection_id, ctx.database or "unconnected", ctx.login_user, ctx.login_host)
+        raise mysql_error(1184, *who, "init_connect command failed") from error
     finally:
         await close(results)
         services.statements.end(ctx)

@@ -12,6 +12,7 @@ from collections.abc import Callable
 
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.init_connect import run_init_connect
 from aurora_mysql.session.mysql.protocol import constants, server_packets
@@ -42,11 +43,11 @@ async def log_in(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     except Exception as exc:
         report_failed_login(connection, request, exc)
         raise
-    connection.server.services.connection_events.report_login(handler.ctx)
+    connection.server.services.connection_events.report_login(handler.client.ctx)
     if start is not None:
         connection.send(start.response)
     elif await _try_initialize(handler):
-        handler.send_ok()
+        handler.responses.send_ok()
     else:
         return
     connection.client_capabilities = request.capabilities
@@ -55,9 +56,9 @@ async def log_in(connection: Channel, payload: bytes, logged_in: Callable[[Comma
 
 async def _try_initialize(handler: CommandHandler) -> bool:
     """Run init_connect, and close the connection if that fails."""
-    connection = handler.connection
+    connection = handler.client.connection
     try:
-        await run_init_connect(handler)
+        await run_init_connect(handler.client)
     except MySQLError as error:
         connection.close(error)
         return False
@@ -79,8 +80,8 @@ async def _open_session(
             raise mysql_error(3159)
         user = await server.authenticator.login(connection, request, connection.scramble, connection.peer_host, host)
         expired = check_password_age(connection, user, request)
-        if not server.admits(user):
-            raise server.refuse_over_limit()
+        if not server.connections.admits(user):
+            raise server.connections.refuse_over_limit()
         check_account_limits(connection, user)
         starts = {} if expired or connection.is_link else server.session_states.get_starts()
         start = starts.get(key := (id(user), request.database, request.capabilities, request.collation_id))
@@ -88,7 +89,9 @@ async def _open_session(
     except MySQLError as exc:
         _count_refusal(connection, exc)
         raise
-    handler = CommandHandler(connection, ctx, request.capabilities, request.collation_id, password_expired=expired)
+    handler = CommandHandler(
+        Client(connection, ctx, request.capabilities, request.collation_id, password_expired=expired)
+    )
     handler.begin()
     try:
         if start is not None:
@@ -97,7 +100,7 @@ async def _open_session(
         else:
             if request.database:
                 await server.executor.change_database(ctx, request.database)
-            handler.apply_limits()
+            handler.client.apply_limits()
             if (start := _try_describe_start(handler)) is not None:
                 starts[key] = start
         logged_in(handler)
@@ -109,10 +112,10 @@ async def _open_session(
 
 def _try_describe_start(handler: CommandHandler) -> SessionStart | None:
     """Return the start of a new session, unless a link or init_connect will still change that session."""
-    connection, server, ctx = handler.connection, handler.server, handler.ctx
+    connection, server, ctx = handler.client.connection, handler.client.server, handler.client.ctx
     if connection.is_link or server.services.logins.init_sql or (state := handler.shared.find_state()) is None:
         return None
-    tracked = b"" if handler.tracker is None else handler.tracker.changes()
+    tracked = b"" if handler.client.tracker is None else handler.client.tracker.changes()
     response = server_packets.ok(server.executor.status_flags(ctx), state=tracked)
     server.session_states.charge(len(response))
     return SessionStart(

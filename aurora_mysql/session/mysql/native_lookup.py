@@ -8,9 +8,9 @@ from functools import partial
 
 from aurora_mysql.core import _native
 from aurora_mysql.errors import MySQLError
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.binary_encoding import read_parameters
 from aurora_mysql.session.mysql.protocol.wire import Reader
-from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
 from aurora_mysql.sql.context.fallback_reasons import PythonReason
@@ -35,8 +35,8 @@ _UNCACHED = (PythonReason.NOT_CACHED, PythonReason.TEXT, PythonReason.TOO_LARGE,
 class NativeLookup:
     """Belongs to one session, and remembers what it has found out about the running command."""
 
-    def __init__(self, handler: ResponseWriter, shared: SharedStatements) -> None:
-        self._handler, self._shared = handler, shared
+    def __init__(self, client: Client, shared: SharedStatements) -> None:
+        self._client, self._shared = client, shared
         #: The statements and the key under which the command was looked for in vain.
         self._uncompiled: tuple[NativeStatements, Key] | None = None
         #: Why no folded statement serves the command, and what compiles one if that is due.
@@ -59,7 +59,7 @@ class NativeLookup:
         """Return what serves a COM_STMT_EXECUTE, or why nothing does."""
         self._forget()
         prepared, sql, is_long = statement.prepared, statement.sql, len(types) > MANY_PARAMETERS
-        may_fold = prepared.source.sql_mode == self._handler.ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
+        may_fold = prepared.source.sql_mode == self._client.ctx.settings.sql_mode_text and not has_invalid_bytes(sql)
 
         def has_folded() -> bool:
             execution = payload[_FLAGS_OFFSET:], struct.pack(f"<{len(types)}H", *types)
@@ -86,7 +86,7 @@ class NativeLookup:
 
     def refine_reason(self, running: RunningStatement) -> None:
         """Replace the reason of a command that has ended in Python, if running it has shown a better one."""
-        ctx, uncompiled, folded_reason = self._handler.ctx, self._uncompiled, self._folded_reason
+        ctx, uncompiled, folded_reason = self._client.ctx, self._uncompiled, self._folded_reason
         self._forget()
         is_uncached = ctx.python_reason is PythonReason.NOT_CACHED
         may_be_parameter = is_uncached or ctx.python_reason is PythonReason.JUST_LEFT_CORE
@@ -113,7 +113,7 @@ class NativeLookup:
                 return known
             if normalized.has_unusual_spelling and known.found is not None and known.found.headings:
                 return PythonReason.TEXT
-            compiled = native.compile(self._handler.ctx, key, known, sql, normalized.literals)
+            compiled = native.compile(self._client.ctx, key, known, sql, normalized.literals)
         elif key is not normalized.key and not isinstance(compiled, PythonReason):
             native.cache.add(sql, compiled)  # the core keeps only the recent variants
         return compiled if isinstance(compiled, PythonReason) else None
@@ -136,14 +136,14 @@ class NativeLookup:
         if (compiled := native.compiled.get(key)) is None:
             if isinstance(known := self._find_known(native, key), PythonReason):
                 return known
-            compiled = native.compile(self._handler.ctx, key, known, prepared, values)
+            compiled = native.compile(self._client.ctx, key, known, prepared, values)
         if isinstance(compiled, PythonReason):
             return compiled
         native.get_prepared(key).add(compiled)  # the core keeps only the recent variants
         return None
 
     def _has_folded(self, native: NativeStatements, command: ClientCommand) -> bool:
-        ctx = self._handler.ctx
+        ctx = self._client.ctx
         folded = command.fold(native.cache) if ctx.settings.backslash_escapes or b"\\" not in command.sql else None
         if folded is not None and not folded.is_compiled:
             self._folded_reason = native.folded.find_obstacle(command, folded)

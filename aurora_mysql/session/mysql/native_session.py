@@ -21,9 +21,9 @@ from aurora_mysql.engine.commit_log import Done
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.waits import Wait
 from aurora_mysql.errors import MySQLError, mysql_error
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.native_lookup import PARAMETERS_OFFSET, NativeLookup
 from aurora_mysql.session.mysql.reply_recorder import MAX_COMMAND_BYTES
-from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_states import SessionState
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
 from aurora_mysql.session.mysql.statement_state import Statement
@@ -74,9 +74,9 @@ class NativeSession:
 
     prepared: PreparedOwner
 
-    def __init__(self, handler: ResponseWriter, shared: SharedStatements) -> None:
-        self._handler, self._shared = handler, shared
-        self._channel, self._services = handler.connection, handler.server.services
+    def __init__(self, client: Client, shared: SharedStatements) -> None:
+        self._client, self._shared = client, shared
+        self._channel, self._services = client.connection, client.server.services
         self._session: _native.Session | None = None
         #: The state that Python has last given `_session`, and the tag of the one that Python has last seen it in.
         self._state: SessionState | None = None
@@ -92,7 +92,7 @@ class NativeSession:
         self._skips_next = False
         #: Why the core has declined a command when the session last left it, if the core knew.
         self._declined: PythonReason | None = None
-        self.lookup = NativeLookup(handler, shared)
+        self.lookup = NativeLookup(client, shared)
         self._inline_commands, self._link_commands, self._lend_after = 0, 0, LEND_AFTER
         if not self._channel.is_link:
             self._lend_after = min(_NEW_SESSION_FACTOR * LEND_AFTER, _MAX_LEND_AFTER)
@@ -118,7 +118,7 @@ class NativeSession:
         if not self._channel.may_use_core or (state := self._shared.find_state()) is None:
             return False
         is_first = self._session is None and payload[:1] in _FIRST_COMMANDS
-        if not (is_first or (self._handler.ctx.autocommit, payload) in state.replies) or not self._may_enter(state):
+        if not (is_first or (self._client.ctx.autocommit, payload) in state.replies) or not self._may_enter(state):
             return False
         self._move_to_core(self._open(state))
         return True
@@ -141,7 +141,7 @@ class NativeSession:
         if len(payload) > MAX_NATIVE_BYTES:
             return self.decline(PythonReason.TOO_LARGE)
         if (
-            statement.prepared.source.database != self._handler.ctx.database
+            statement.prepared.source.database != self._client.ctx.database
             or (native := self._find_statements()) is None
         ):
             return self.decline(PythonReason.SESSION_STATE)
@@ -163,7 +163,7 @@ class NativeSession:
         """Note why Python runs the command, and return False."""
         if not self._channel.may_use_core:
             reason = PythonReason.INSTANCE_STATE
-        self._handler.ctx.python_reason, self._skips_next = reason, False
+        self._client.ctx.python_reason, self._skips_next = reason, False
         return False
 
     def unbind(self, statement_id: int) -> None:
@@ -189,22 +189,22 @@ class NativeSession:
         return None if state is not None and self._may_enter(state) else PythonReason.SESSION_STATE
 
     def _may_enter(self, state: SessionState) -> bool:
-        ctx, tracker = self._handler.ctx, self._handler.tracker
+        ctx, tracker = self._client.ctx, self._client.tracker
         if ctx.transaction is not None and (ctx.next_isolation is not None or ctx.next_read_only is not None):
             return False  # the core would take these for the modes that the open transaction has used
         return state.may_use_core and not ctx.killed and not (tracker is not None and tracker.has_changes)
 
     def _open(self, state: SessionState | None = None) -> _native.Session:
         """Return a native session in the session's current state."""
-        ctx, engine, state = self._handler.ctx, self._services.engine, state or self._shared.find_state()
+        ctx, engine, state = self._client.ctx, self._services.engine, state or self._shared.find_state()
         assert state is not None
         if self._session is not None and state is self._state and state.variables is self._state_tag:
             return self._session
-        client = ClientTag(identify_client(ctx), ctx.long_query_time_s)
+        tag = ClientTag(identify_client(ctx), ctx.long_query_time_s)
         if self._session is not None and self._state is not None and self._state.statements.is_current:
-            self._session.configure(state.native, client)
+            self._session.configure(state.native, tag)
         else:  # the prepared statements of the old object would keep outdated plans in memory
-            self._session = _native.Session(engine.native.core, ctx.session_id, state.native, client)
+            self._session = _native.Session(engine.native.core, ctx.session_id, state.native, tag)
             engine.locks.add_session(ctx)
         self._state, self._state_tag = state, state.variables
         return self._session
@@ -214,7 +214,7 @@ class NativeSession:
         return self._try_run(payload)
 
     def _move_to_core(self, session: _native.Session) -> None:
-        ctx, prepared = self._handler.ctx, self.prepared
+        ctx, prepared = self._client.ctx, self.prepared
         self._transaction, ctx.transaction = ctx.transaction, None
         handle = None if self._transaction is None else self._transaction.handle
         modes = ctx.autocommit, ctx.next_isolation, ctx.next_read_only
@@ -248,7 +248,7 @@ class NativeSession:
             self._channel.write(response)
             self._lend_if_due()
         elif payload[:1] != _CLOSE_COMMAND:
-            self._channel.defer_response()
+            self._client.runner.defer_response()
             self._await_response()
         return True
 
@@ -280,7 +280,7 @@ class NativeSession:
             timer.cancel()
 
     def send_commit_response(self, response: bytes) -> None:
-        self._channel.send_deferred(response)
+        self._client.runner.send_deferred(response)
         self._lend_if_due()
 
     def _lend_if_due(self) -> None:
@@ -302,14 +302,14 @@ class NativeSession:
         """Update the session's variables, its idle time and its row in the process list."""
         assert self._session is not None
         age_s, running = self._session.get_activity()
-        ctx = self._handler.ctx
+        ctx = self._client.ctx
         variables, ctx.autocommit, ctx.next_isolation, ctx.next_read_only = self._session.get_state()
         if variables is not self._state_tag:
             self._state_tag = variables
             ctx.replace_variables(variables)
             self._shared.forget()
-        if self._handler.tracker is not None:
-            self._handler.tracker.skip_changes()  # the core has reported them
+        if self._client.tracker is not None:
+            self._client.tracker.skip_changes()  # the core has reported them
         ctx.command_started_s = time.time() - age_s
         self._channel.idle_since_s = self._channel.loop.time() - (age_s if running is None else 0)
         if running is None:
@@ -339,7 +339,7 @@ class NativeSession:
     def continue_in_python(self) -> None:
         """Take the session's state back from the core. Only `NativeSessions.take_back` calls this."""
         assert self._session is not None
-        engine, ctx = self._services.engine, self._handler.ctx
+        engine, ctx = self._services.engine, self._client.ctx
         left, was_lent = Departure(*self._session.leave(ctx.kill_query)), self._is_lent
         self.is_in_core = self._is_lent = False
         self._stop_waiting()
@@ -372,7 +372,7 @@ class NativeSession:
 
     def _fail_wait(self, errno: int, record: tuple[Any, ...]) -> None:
         """Answer a statement whose lock wait has ended with an error, and roll its transaction back if MySQL would."""
-        ctx = self._handler.ctx
+        ctx = self._client.ctx
         ctx.warnings.clear()
         if errno == 1213:
             self._services.engine.locks.report_deadlock(expand_record(NativeRecord(*record)).sql)
@@ -389,7 +389,7 @@ class NativeSession:
             self.prepared.forget_all()
         elif not effects.statements:
             return
-        ctx = self._handler.ctx
+        ctx = self._client.ctx
         ctx.warnings.clear()
         for number, message in () if effects.warned is None else effects.warned.warnings:
             ctx.warn("Warning", number, message)
@@ -402,13 +402,13 @@ class NativeSession:
 
     def _defer(self, response: bytes, fields: tuple[Any, ...]) -> Done:
         """Show the statement that the core has started as running, and return the callback that answers it."""
-        ctx, record = self._handler.ctx, NativeRecord(*fields)
+        ctx, record = self._client.ctx, NativeRecord(*fields)
         ctx.last_statement = expand_record(record)
         ctx.command, ctx.state, ctx.info = "Query", "executing", ctx.last_statement.sql
         return partial(self._answer, response, record, time.perf_counter() - record.age_s)
 
     def _answer(self, response: bytes, record: NativeRecord, began_s: float, error: Exception | None) -> None:
-        ctx, latency_s = self._handler.ctx, time.perf_counter() - began_s
+        ctx, latency_s = self._client.ctx, time.perf_counter() - began_s
         ctx.seen_lsn, ctx.wait = self._services.engine.visible_lsn, Wait.CPU
         ctx.row_count = record.rows_affected if error is None else -1
         if isinstance(error, MySQLError):
@@ -417,7 +417,7 @@ class NativeSession:
         record = record._replace(age_s=latency_s, latency_s=latency_s)
         keep_last_statement(ctx, expand_record(record, errno))
         self._services.native_statistics.add_record(record, errno)
-        self._channel.send_deferred(error or response)
+        self._client.runner.send_deferred(error or response)
 
 
 def read_types(payload: bytes, statement: Statement) -> bytes | None:

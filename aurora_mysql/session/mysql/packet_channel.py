@@ -14,7 +14,6 @@ import logging
 import socket
 import ssl
 from abc import ABC, abstractmethod
-from typing import Any
 
 from aurora_mysql.core._native import TlsSession
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -169,7 +168,7 @@ class PacketChannel(asyncio.Protocol, ABC):
     def resume_writing(self) -> None:
         self.write_paused_since_s = None
         self._wake_if_drained()
-        if self._unread_bytes or self._reading_paused:
+        if self.has_pending_input:
             self.loop.call_soon(self.process)
 
     def _wake_if_drained(self) -> None:
@@ -219,6 +218,12 @@ class PacketChannel(asyncio.Protocol, ABC):
     @property
     def _unread_bytes(self) -> int:
         return len(self._buffer) + (0 if self._compression is None else len(self._compression.received))
+
+    @property
+    def has_pending_input(self) -> bool:
+        """True if :meth:`process` has bytes to read, or must resume reading."""
+        compression = self._compression
+        return bool(self._buffer or self._reading_paused or (compression is not None and compression.received))
 
     def _try_decompress(self, compression: CompressedStream) -> bool:
         """Add the next frame to the buffer. Return False if it is incomplete, or if the connection is closed."""
@@ -420,7 +425,7 @@ class PacketChannel(asyncio.Protocol, ABC):
 
     # --- lending the socket to a native thread ---
 
-    def find_lendable_socket(self) -> tuple[Any, TlsSession | None] | None:
+    def find_lendable_socket(self) -> tuple[socket.socket, TlsSession | None] | None:
         """Return the socket and its TLS state, unless the connection has buffered data or needs Python."""
         transport, tls = self._transport, self._tls
         needs_python = self._compression is not None or (tls is not None and tls.native is None)

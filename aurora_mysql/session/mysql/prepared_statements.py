@@ -5,7 +5,6 @@ from __future__ import annotations
 import struct
 import weakref
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 from aurora_mysql.core._native import StatementIdentity, read_plain_parameters
 from aurora_mysql.errors import MySQLError, mysql_error
@@ -33,6 +32,10 @@ _NULLS_OFFSET = 10
 _INTERRUPTIONS = (1317, 3024)
 
 
+#: The last id, and each statement's [id, text, parameter types]. It has no tuples, because a transfer can't pack them.
+ExportedStatements = list[int | list[list[int | str | list[int] | None]]]
+
+
 def _try_read_many(payload: bytes, statement: Statement) -> tuple[list[Value], Sequence[int]] | None:
     """Return the values and the types of many parameters, if the core can read them."""
     count = statement.param_count
@@ -45,11 +48,12 @@ def _try_read_many(payload: bytes, statement: Statement) -> tuple[list[Value], S
 class PreparedStatements:
     """A session's prepared statements by id, and the handlers of the COM_STMT_* commands."""
 
-    def __init__(self, handler: ResponseWriter, shared: SharedStatements, native: NativeSession) -> None:
-        self._handler, self._shared, self._native = handler, shared, native
-        self._executor = handler.executor
-        self._connection = handler.connection
-        self._server = handler.server
+    def __init__(self, responses: ResponseWriter, shared: SharedStatements, native: NativeSession) -> None:
+        client = self._client = responses.client
+        self._responses, self._shared, self._native = responses, shared, native
+        self._executor = client.executor
+        self._connection = client.connection
+        self._server = client.server
         self._statements: dict[int, Statement] = {}
         self._last_id = 0
         #: The ids of statements that may have long data.
@@ -69,7 +73,7 @@ class PreparedStatements:
         self._statements.clear()
         self._with_long_data.clear()
 
-    def export_state(self) -> list[Any] | None:
+    def export_state(self) -> ExportedStatements | None:
         """Return the last id and each statement's id, text and types, or None if any has long data or a cursor."""
         entries = self._statements.items()
         if any(
@@ -91,7 +95,7 @@ class PreparedStatements:
 
     async def restore(self, statement_id: int, source: StatementSource, types: Sequence[int] | None) -> None:
         """Prepare a statement that another process has prepared. Raises MySQLError, for example without its table."""
-        prepared = await self._executor.prepare(self._handler.ctx, source)
+        prepared = await self._executor.prepare(self._client.ctx, source)
         self._statements[statement_id] = Statement(prepared, source.sql, prepared.param_count, types)
         self._server.prepared_count += 1
 
@@ -152,33 +156,33 @@ class PreparedStatements:
     # --- COM_STMT_PREPARE ---
 
     def prepare(self, payload: bytes) -> None:
-        handler = self._handler
-        sql = handler.decode(payload[1:])
-        handler.ctx.command = "Prepare"
-        handler.ctx.info = sql
-        if handler.password_expired:
+        client = self._client
+        sql = client.decode(payload[1:])
+        client.ctx.command = "Prepare"
+        client.ctx.info = sql
+        if client.password_expired:
             raise mysql_error(1820)
         limit = self._get_limit()
         if self._server.prepared_count >= limit:
             raise mysql_error(1461, limit)
-        self._connection.start(self._prepare(sql))
+        self._client.runner.start(self._prepare(sql))
 
     async def _prepare(self, sql: str) -> None:
-        handler = self._handler
+        client = self._client
         try:
-            prepared = await self._executor.prepare(handler.ctx, handler.ctx.make_source(sql))
+            prepared = await self._executor.prepare(client.ctx, client.ctx.make_source(sql))
         except MySQLError:
             # The statement will never be executed, so this is the only record of the attempt.
-            self._server.services.statements.begin(handler.ctx, "Prepare", sql)
+            self._server.services.statements.begin(client.ctx, "Prepare", sql)
             raise
-        text = PreparedText(prepared, handler.results_collation(), deprecate_eof=handler.deprecate_eof)
+        text = PreparedText(prepared, client.results_collation(), deprecate_eof=client.deprecate_eof)
         self._shared.add_prepared(text)
         self._connection.write(
-            text.build_response(self._register(prepared, sql), self._executor.status_flags(handler.ctx))
+            text.build_response(self._register(prepared, sql), self._executor.status_flags(client.ctx))
         )
 
     def _get_limit(self) -> int:
-        return int(self._executor.session_variable(self._handler.ctx, "max_prepared_stmt_count"))
+        return int(self._executor.session_variable(self._client.ctx, "max_prepared_stmt_count"))
 
     def _register(self, prepared: Prepared, sql: str) -> int:
         self._last_id += 1
@@ -190,22 +194,22 @@ class PreparedStatements:
         """Prepare from the cache shared by equivalent sessions. Return the response, or None without side effects."""
         if self._server.prepared_count >= self._get_limit():
             return None
-        sql = self._handler.decode(payload[1:])
+        sql = self._client.decode(payload[1:])
         text = self._shared.find_prepared(sql)
         if text is None:
             return None
-        return text.build_response(self._register(text.prepared, sql), self._executor.status_flags(self._handler.ctx))
+        return text.build_response(self._register(text.prepared, sql), self._executor.status_flags(self._client.ctx))
 
     # --- COM_STMT_EXECUTE ---
 
     def identify_execution(self, payload: bytes) -> StatementIdentity:
         """Return the identity of the command's statement. It leaves out the types, which clients send only once."""
         if (statement := self._statements.get(int.from_bytes(payload[1:5], "little"))) is None:
-            return identify(self._handler.ctx, payload)
+            return identify(self._client.ctx, payload)
         end = _NULLS_OFFSET + (statement.param_count + 7) // 8
         start = end + 1 + (2 * statement.param_count if payload[end : end + 1] == b"\1" else 0)
         values = (payload[_NULLS_OFFSET:end], payload[start:], *map(bytes, statement.long_data.values()))
-        return identify(self._handler.ctx, encode_text(statement.sql), values)
+        return identify(self._client.ctx, encode_text(statement.sql), values)
 
     def try_execute_natively(self, payload: bytes) -> bool:
         """Start the command in the native core. Return False if Python must run it."""
@@ -214,15 +218,15 @@ class PreparedStatements:
         return statement is not None and self._native.try_execute(payload, statement_id, statement)
 
     def execute(self, payload: bytes) -> None:
-        handler = self._handler
-        handler.ctx.command = "Execute"
-        if handler.password_expired:
+        client = self._client
+        client.ctx.command = "Execute"
+        if client.password_expired:
             raise mysql_error(1820)
         reader = Reader(payload, 1)
         _, statement = self._get(reader, "mysqld_stmt_execute")
-        handler.ctx.info = statement.sql
-        handler.ctx.state = "executing"
-        running = self._server.services.statements.begin(handler.ctx, "Execute", statement.sql)
+        client.ctx.info = statement.sql
+        client.ctx.state = "executing"
+        running = self._server.services.statements.begin(client.ctx, "Execute", statement.sql)
         flags = reader.uint(1)
         reader.take(4)  # iteration count, always 1
         error, long_data = statement.error, statement.long_data
@@ -232,31 +236,31 @@ class PreparedStatements:
             raise error
         params: list[Value] = []
         if statement.param_count:
-            codec = codec_of(handler.ctx.variables.get("character_set_client"))
+            codec = codec_of(client.ctx.variables.get("character_set_client"))
             count = statement.param_count
             found = _try_read_many(payload, statement) if codec == "utf-8" and not long_data else None
             params, statement.types = found or read_parameters(reader, count, statement.types, long_data, codec)
         running.params = params
         refuse_if_quarantined()
-        results = self._executor.call_prepared(handler.ctx, statement.prepared, params)
+        results = self._executor.call_prepared(client.ctx, statement.prepared, params)
         if results is not None:
-            self._connection.start(handler.send_all(results, binary=True))
+            self._client.runner.start(self._responses.send_all(results, binary=True))
             return
         if flags & CURSOR_READ_ONLY:
-            self._connection.start(self._open_cursor(statement, params))
+            self._client.runner.start(self._open_cursor(statement, params))
             return
-        self._connection.start_eagerly(self._execute(statement, params))
+        self._client.runner.start_eagerly(self._execute(statement, params))
 
     async def _execute(self, statement: Statement, params: Sequence[Value]) -> None:
-        self._handler.ctx.wire_format = "binary"
+        self._client.ctx.wire_format = "binary"
         try:
             await self._native.lookup.compile_folded()
-            result = await self._executor.execute_prepared(self._handler.ctx, statement.prepared, params)
+            result = await self._executor.execute_prepared(self._client.ctx, statement.prepared, params)
         except MySQLError as error:
             self._announce_columns(error, statement, has_cursor=False)
             raise
-        if not self._handler.try_send(result, binary=True):
-            await self._handler.send_binary(result)
+        if not self._responses.try_send(result, binary=True):
+            await self._responses.send_binary(result)
 
     def _announce_columns(self, error: MySQLError, statement: Statement, *, has_cursor: bool) -> None:
         """Put the column definitions before the error of an interrupted query, as MySQL does.
@@ -264,18 +268,20 @@ class PreparedStatements:
         Connector/J reports a query timeout only if the response doesn't begin with the error. It then discards the
         packets that have arrived, so they must all be in one write.
         """
-        handler, columns = self._handler, statement.prepared.columns
+        responses, columns = self._responses, statement.prepared.columns
         if columns and error.errno in _INTERRUPTIONS:
-            header = handler.encode_columns(columns) if has_cursor else handler.encode_header(ResultSet(columns, []))
+            header = (
+                responses.encode_columns(columns) if has_cursor else responses.encode_header(ResultSet(columns, []))
+            )
             self._connection.hold_framed(header)
 
     # --- cursors ---
 
     async def _open_cursor(self, statement: Statement, params: Sequence[Value]) -> None:
         """Execute and materialize the rows for COM_STMT_FETCH, as MySQL does: other commands run between fetches."""
-        handler = self._handler
+        client = self._client
         try:
-            result = await self._executor.execute_prepared(handler.ctx, statement.prepared, params)
+            result = await self._executor.execute_prepared(client.ctx, statement.prepared, params)
             if isinstance(result, ResultSet):
                 result = ResultSet(result.columns, await self._read_rows(result), result.warnings)
         except MySQLError as error:
@@ -285,14 +291,14 @@ class PreparedStatements:
             if isinstance(result, LocalInfile):
                 await result.abandon()
                 raise mysql_error(1295)
-            handler.try_send(result)
+            self._responses.try_send(result)
             return
         statement.cursor = result
         statement.fetched = 0
-        if (running := handler.ctx.running) is not None and isinstance(result.rows, Sequence):
+        if (running := client.ctx.running) is not None and isinstance(result.rows, Sequence):
             # The statement ends here, because other statements may run between the fetches.
             running.rows_sent, running.warnings = len(result.rows), result.warnings
-        data = handler.encode_header(result, status=constants.STATUS_CURSOR_EXISTS, force_end=True)
+        data = self._responses.encode_header(result, status=constants.STATUS_CURSOR_EXISTS, force_end=True)
         self._connection.write(data)
 
     async def _read_rows(self, result: ResultSet) -> Sequence[Sequence[Value]]:
@@ -301,7 +307,7 @@ class PreparedStatements:
         rows: list[Sequence[Value]] = []
         try:
             async for batch in result.rows:
-                if self._handler.ctx.kill_query:
+                if self._client.ctx.kill_query:
                     raise mysql_error(1317)
                 rows.extend(batch)
         finally:
@@ -310,8 +316,8 @@ class PreparedStatements:
 
     def fetch(self, payload: bytes) -> None:
         """Handle COM_STMT_FETCH: send the next rows of the cursor."""
-        handler = self._handler
-        handler.ctx.command = "Fetch"
+        client = self._client
+        client.ctx.command = "Fetch"
         reader = Reader(payload, 1)
         statement_id, statement = self._get(reader, "mysqld_stmt_fetch")
         count = reader.uint(4)
@@ -323,21 +329,20 @@ class PreparedStatements:
         done = statement.fetched >= len(cursor.rows)
         if done:
             statement.cursor = None
-        self._connection.start(self._send_fetched(cursor, rows, done=done))
+        self._client.runner.start(self._send_fetched(cursor, rows, done=done))
 
     async def _send_fetched(self, cursor: ResultSet, rows: Sequence[Sequence[Value]], *, done: bool) -> None:
-        handler = self._handler
         rest: list[Buffer] = []
-        await handler.send_batches(cursor, rows, rest, binary=True)
+        await self._responses.send_batches(cursor, rows, rest, binary=True)
         status = constants.STATUS_CURSOR_EXISTS | (constants.STATUS_LAST_ROW_SENT if done else 0)
-        rest.append(handler.end_of_rows(status, cursor.warnings))
+        rest.append(self._responses.end_of_rows(status, cursor.warnings))
         self._connection.write(b"".join(rest))
 
     # --- other commands ---
 
     def send_long_data(self, payload: bytes) -> None:
         """Handle COM_STMT_SEND_LONG_DATA. It has no response, so the next execution reports its errors."""
-        self._handler.ctx.command = "Long Data"
+        self._client.ctx.command = "Long Data"
         reader = Reader(payload, 1)
         if reader.remaining < 6:
             return
@@ -365,14 +370,14 @@ class PreparedStatements:
 
     def close(self, payload: bytes) -> None:
         """Handle COM_STMT_CLOSE, which has no response."""
-        self._handler.ctx.command = "Close stmt"
+        self._client.ctx.command = "Close stmt"
         if len(payload) < 5:
             return
         self.remove(Reader(payload, 1).uint(4))
 
     def reset(self, payload: bytes) -> None:
         """COM_STMT_RESET: drop long data and the cursor."""
-        self._handler.ctx.command = "Reset stmt"
+        self._client.ctx.command = "Reset stmt"
         _, statement = self._get(Reader(payload, 1), "mysqld_stmt_reset")
         statement.reset()
-        self._handler.send_ok()
+        self._responses.send_ok()

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from aurora_mysql.core import _native
 from aurora_mysql.core.types import Template
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_states import SessionState
 from aurora_mysql.session.mysql.shared_statements import SharedStatements
@@ -27,43 +28,43 @@ _MAX_ROW_BYTES = 16 << 10
 _FIXED_VARIABLES = ("long_query_time", "sql_log_off", "min_examined_row_limit", READ_CONSISTENCY)
 
 
-def record_statement(handler: ResponseWriter, shared: SharedStatements, payload: bytes, sql: str) -> None:
+def record_statement(responses: ResponseWriter, shared: SharedStatements, payload: bytes, sql: str) -> None:
     """Record the COM_QUERY that Python is about to run, if the core could replay it."""
     if len(payload) > MAX_COMMAND_BYTES or not payload.isascii() or (names := list_session_variables(sql)) is None:
         return
-    ctx = handler.ctx
+    ctx = responses.client.ctx
     if ctx.next_isolation is not None or ctx.next_read_only is not None:
         return  # these would hide what the statement sets
     if names.count("autocommit") > 1:
         return  # turning it on and off again commits
     if NEXT_TRANSACTION not in names or ctx.transaction is None:
-        record_command(handler, shared, payload, [name for name in names if name != NEXT_TRANSACTION])
+        record_command(responses, shared, payload, [name for name in names if name != NEXT_TRANSACTION])
 
 
 def record_command(
-    handler: ResponseWriter, shared: SharedStatements, payload: bytes, names: Sequence[str] = ()
+    responses: ResponseWriter, shared: SharedStatements, payload: bytes, names: Sequence[str] = ()
 ) -> None:
     """Record the next command if it succeeds without a warning. It uses the variables `names`."""
-    state = shared.find_state()
+    client, state = responses.client, shared.find_state()
     shared.forget()
-    is_reported = handler.tracker is None or not handler.tracker.has_changes
+    is_reported = client.tracker is None or not client.tracker.has_changes
     if state is None or not state.may_use_core or not is_reported or len(payload) > MAX_COMMAND_BYTES:
         return
-    if all(map(handler.server.services.variables.is_stored, names)):
-        handler.on_result = _Recording(handler, shared, state, payload).finish
+    if all(map(client.server.services.variables.is_stored, names)):
+        responses.on_result = _Recording(client, shared, state, payload).finish
 
 
 class _Recording:
-    def __init__(self, handler: ResponseWriter, shared: SharedStatements, state: SessionState, payload: bytes) -> None:
-        self._handler, self._shared, self._state = handler, shared, state
-        self._key = handler.ctx.autocommit, payload
-        self._transaction, self._fixed = handler.ctx.transaction, self._get_fixed()
+    def __init__(self, client: Client, shared: SharedStatements, state: SessionState, payload: bytes) -> None:
+        self._client, self._shared, self._state = client, shared, state
+        self._key = client.ctx.autocommit, payload
+        self._transaction, self._fixed = client.ctx.transaction, self._get_fixed()
 
     def _get_fixed(self) -> tuple[object, ...]:
-        return tuple(map(self._handler.ctx.get_variable, _FIXED_VARIABLES))
+        return tuple(map(self._client.ctx.get_variable, _FIXED_VARIABLES))
 
     def finish(self, result: Result, tracked: bytes) -> None:
-        ctx, state, target = self._handler.ctx, self._state, self._shared.find_state()
+        ctx, state, target = self._client.ctx, self._state, self._shared.find_state()
         self._shared.forget()  # a link may still change the variables
         if target is None or not target.may_use_core or target.kind != state.kind or self._get_fixed() != self._fixed:
             return
@@ -76,20 +77,20 @@ class _Recording:
             state.native.add_transition(self._key, statement, target.native, modes, tracked)
             self._keep(len(tracked))
         elif isinstance(result, ResultSet) and isinstance(result.rows, Sequence) and len(result.rows) == 1:
-            encoder = self._handler.server.result_encoders.get(result.columns, self._handler.results_collation())
+            encoder = self._client.server.result_encoders.get(result.columns, self._client.results_collation())
             header, sequence = encoder.encode_header(1)
-            row, _ = encoder.encode_rows(result.rows, sequence + (not self._handler.deprecate_eof) & 0xFF, binary=False)
+            row, _ = encoder.encode_rows(result.rows, sequence + (not self._client.deprecate_eof) & 0xFF, binary=False)
             if len(row) <= _MAX_ROW_BYTES:
                 state.native.add_row(self._key, self._describe((header, sequence)), row)
                 self._keep(len(header) + len(row))
 
     def _keep(self, response_bytes: int) -> None:
         self._state.replies.add(self._key)
-        self._handler.server.session_states.charge(3 * len(self._key[1]) + response_bytes)
+        self._client.server.session_states.charge(3 * len(self._key[1]) + response_bytes)
 
     def _describe(self, header: tuple[bytes, int] | None) -> _native.Statement:
         """Return the running statement as the logs and the statistics need it."""
-        running = self._handler.ctx.running
+        running = self._client.ctx.running
         assert running is not None
         shape = running.shape or StatementShape(running.type, running.backslash_escapes, running.ansi_quotes)
         facts = StatementFacts(shape, "", frozenset(running.privileges))

@@ -1,49 +1,43 @@
-"""The SQL server of an instance: listeners, the connection registry, timeouts and graceful shutdown."""
+"""The SQL server of an instance: what its connections share, its listeners and its graceful shutdown."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
-from collections import OrderedDict
 from collections.abc import Callable
 from pathlib import Path
-from typing import Protocol
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.network.firewall import Firewall
 from aurora_mysql.network.listeners import Listeners
+from aurora_mysql.session.admission import AdmissionControl
+from aurora_mysql.session.eager_tasks import run_eagerly
 from aurora_mysql.session.executor_api import ExecutorLike
+from aurora_mysql.session.mysql.auth import Authenticator
 from aurora_mysql.session.mysql.binlog_dump import DUMP_COMMANDS
-from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS, Connection, ConnectionOwner, Forwarding
+from aurora_mysql.session.mysql.connection import FIREWALL_REFUSALS, Connection, Forwarding
 from aurora_mysql.session.mysql.protocol.constants import STATUS_IN_TRANS
+from aurora_mysql.session.mysql.protocol.results import ResultEncoderCache
+from aurora_mysql.session.mysql.registry import ConnectionRegistry, OtherSession
+from aurora_mysql.session.mysql.session_states import SessionStates
 from aurora_mysql.session.mysql.transfer_gate import TransferGate
+from aurora_mysql.session.server_certificate import ServerCertificate
 from aurora_mysql.session.settings import ServerOptions
-from aurora_mysql.sql.context import fd_limit
+from aurora_mysql.session.tls import HandshakeLimiter, LoginKey, TlsContext
 from aurora_mysql.sql.context.services import InstanceServices
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.util.threads import ThreadPool
 from aurora_mysql.util.unix_sockets import bind_unix_socket
 
 log = logging.getLogger(__name__)
 
 BACKLOG = 1024
-#: An idle session leaves the native core after this time, which frees its second descriptor for a busy one.
-NATIVE_IDLE_S = 5.0
 
 
-class OtherSession(Protocol):
-    """A session of another protocol. `is_idle` is True between commands, outside a transaction."""
-
-    ctx: SessionContext
-    is_idle: bool
-
-    def disconnect(self, error: MySQLError | None = None) -> None: ...
-
-    def check_timeouts(self, now_s: float) -> None: ...
-
-
-class SqlServer(ConnectionOwner):
+class SqlServer:
     """Accepts and tracks client connections. Create and use it only on the running event loop.
 
     Raises (constructor):
@@ -51,21 +45,61 @@ class SqlServer(ConnectionOwner):
     """
 
     def __init__(self, executor: ExecutorLike, services: InstanceServices, settings: ServerOptions) -> None:
-        super().__init__(executor, services, settings)
+        self.executor = executor
+        self.services = services
+        self.settings = settings
+        self.loop = asyncio.get_running_loop()
+        self.handshakes = HandshakeLimiter()
+        self.admission = AdmissionControl(self.loop)
+        self.result_encoders = ResultEncoderCache()
+        self.session_states = SessionStates(executor, services)
+        self._pool = ThreadPool(2, "login")
+        self.certificate = services.certificate = ServerCertificate(settings, self._pool)
+        #: If a command arrives after this monotonic time, the process may have been paused: `on_waking` runs first.
+        self.awake_until_s = math.inf
+        self.on_waking: Callable[[], None] = lambda: None
+        self.follows_upgrade: Callable[[], bool] = lambda: False
+        login_key = LoginKey(settings.data_dir, settings.secrets_key)
+        self.authenticator = Authenticator(
+            executor.find_account,
+            login_key,
+            settings.default_authentication_plugin,
+            self._pool,
+            getattr(executor, "native_share", None),
+        )
+        self.authenticator.on_attempt = services.logins.record_attempt
+        services.auth_plugins = self.authenticator.plugins.names
+        self._is_administrator: Callable[[User], bool] | None = getattr(executor, "is_administrator", None)
+        self.is_draining = self.is_transferring = False
+        self._ending: set[asyncio.Task[None]] = set()
         self.firewall = Firewall()
         self.transfer_gate = TransferGate(settings.cluster_token)
         services.status[FIREWALL_REFUSALS] = 0
         self.listeners = Listeners(settings.run_dir, BACKLOG)
         self._unix_listener: tuple[Path, asyncio.Server] | None = None
-        self._half_open: OrderedDict[Connection, None] = OrderedDict()
-        self._sessions: dict[int, Connection] = {}
-        #: These sessions count towards the connection limits, and end together with the server's own.
-        self.other_sessions: dict[int, OtherSession] = {}
-        self._configured_limit = self._effective_limit = 0
-        self._max_logins = fd_limit.get_max_logins()
+        self.connections = ConnectionRegistry(executor, services, settings, self.is_administrator)
+        #: None if this server can't forward writes.
+        self.create_forwarder: Callable[[Connection], Forwarding] | None = None
         #: If not None, :meth:`drain` transfers sessions instead of closing them and collects the relay tasks here.
         self.relays: list[asyncio.Task[None]] | None = None
         self._timeout_timer: asyncio.TimerHandle | None = None
+
+    @property
+    def tls_context(self) -> TlsContext | None:
+        """Return the TLS context for new connections, or None when TLS is off."""
+        return self.certificate.context
+
+    @property
+    def prepared_count(self) -> int:
+        """The number of open prepared statements in all sessions."""
+        return self.services.status["Prepared_stmt_count"]
+
+    @prepared_count.setter
+    def prepared_count(self, count: int) -> None:
+        self.services.status["Prepared_stmt_count"] = count
+
+    def is_administrator(self, user: User) -> bool:
+        return self._is_administrator is not None and self._is_administrator(user)
 
     # --- listeners ---
 
@@ -77,7 +111,7 @@ class SqlServer(ConnectionOwner):
         Raises:
             OSError: the address is in use or not local.
         """
-        self._get_session_limit()
+        self.connections.get_session_limit()
         self.is_draining = False
         actual = await self.listeners.add(host, port, protocol or (lambda: Connection(self)), reuse_port=reuse_port)
         if self._timeout_timer is None:
@@ -108,94 +142,37 @@ class SqlServer(ConnectionOwner):
             log.warning("cannot delete %s: %s", path, error)
         server.close()
 
-    def _get_session_limit(self) -> int:
-        """Return the effective max_connections, and raise the file descriptor limit if the setting has changed."""
-        limit = self.executor.get_max_connections() or self.settings.max_connections
-        if limit != self._configured_limit:
-            self._configured_limit = self._effective_limit = limit
-            if not fd_limit.raise_soft_limit(limit):
-                self._effective_limit = min(limit, fd_limit.get_max_connections() or limit)
-        return self._effective_limit
+    # --- sessions ---
 
-    # --- registry (called by connections) ---
+    def end_session(self, ctx: SessionContext) -> None:
+        """Leave the process list, after a rollback in the background if the session needs one."""
+        work = self._end_session(ctx)
+        task = run_eagerly(self.loop, work) if ctx.transaction is None else self.loop.create_task(work)
+        if task is not None:
+            self._ending.add(task)
+            task.add_done_callback(self._ending.discard)
 
-    def connection_opened(self, connection: Connection) -> MySQLError | None:
-        """Register a new connection, or return the error to reject it with."""
-        self.services.status["Connections"] += 1
-        if self.is_draining:
-            return mysql_error(1053)
-        if len(self._sessions) > self._get_session_limit():
-            return self.refuse_over_limit()
-        self._half_open[connection] = None
-        if len(self._half_open) > min(self.settings.max_half_open, self._max_logins):
-            oldest = next(iter(self._half_open))
-            oldest.close()
-        return None
-
-    def admits(self, user: User) -> bool:
-        """Apply max_connections. One slot above the limit is reserved for administrators."""
-        count = len(self._sessions) + len(self.other_sessions)
-        limit = self._get_session_limit()
-        return count < limit or (count == limit and self.is_administrator(user))
-
-    def count_sessions(self, user: User, except_id: int) -> int:
-        sessions = (connection.handler.ctx for connection in self._sessions.values() if connection.handler is not None)
-        return sum(
-            ctx.user.user == user.user and ctx.user.host == user.host and ctx.connection_id != except_id
-            for ctx in (*sessions, *(other.ctx for other in self.other_sessions.values()))
-        )
-
-    def session_opened(self, connection: Connection) -> None:
-        self._half_open.pop(connection, None)
-        self._sessions[connection.connection_id] = connection
-
-    def connection_closed(self, connection: Connection, *, aborted: bool) -> None:
-        """Unregister a closed or closing connection. May be called twice."""
-        if connection in self._half_open:
-            del self._half_open[connection]
-            self.services.status["Aborted_connects"] += 1
-        elif self._sessions.pop(connection.connection_id, None) is not None and aborted:
-            self.services.status["Aborted_clients"] += 1
+    async def _end_session(self, ctx: SessionContext) -> None:
+        try:
+            await self.executor.close_session(ctx)
+        except Exception:
+            log.exception("connection %d: session did not close cleanly", ctx.connection_id)
+        finally:
+            if self.services.processes.get(ctx.connection_id) is ctx:
+                self.services.processes.remove(ctx.connection_id)
 
     def list_forwarders(self) -> list[Forwarding]:
         """Return the forwarders of the sessions that have write forwarding on."""
-        return [connection.forwarder for connection in self._sessions.values() if connection.forwarder is not None]
-
-    # --- timeouts ---
+        return [
+            connection.forwarder
+            for connection in self.connections.sessions.values()
+            if connection.forwarder is not None
+        ]
 
     def _check_timeouts(self) -> None:
         self._timeout_timer = self.loop.call_later(self.settings.timeout_check_interval_s, self._check_timeouts)
         self.certificate.check_expiry()
-        self._max_logins = fd_limit.get_max_logins()
-        now_s = self.loop.time()
-        for other in list(self.other_sessions.values()):
-            other.check_timeouts(now_s)
-        for connection in list(self._half_open):
-            if now_s >= self.compute_login_deadline_s(connection.opened_s, connection.idle_since_s):
-                log.info(
-                    "connection %d from %s: no login within %.0f s",
-                    connection.connection_id,
-                    connection.peer_host,
-                    now_s - connection.opened_s,
-                )
-                connection.close()
-        for connection in list(self._sessions.values()):
-            if connection.handler is not None and connection.handler.native.is_in_core:
-                connection.handler.native.refresh_activity()
-                if now_s - connection.idle_since_s > NATIVE_IDLE_S:
-                    connection.leave_core()
-            paused_s = connection.write_paused_since_s
-            if paused_s is not None and now_s - paused_s > self._get_write_timeout_s(connection):
-                connection.disconnect()
-                continue
-            if connection.busy or connection.handler is None or now_s - connection.idle_since_s < 1.0:
-                continue
-            if now_s - connection.idle_since_s > connection.get_idle_timeout_s():
-                connection.disconnect(mysql_error(4031))
-
-    def _get_write_timeout_s(self, connection: Connection) -> float:
-        variables = {} if connection.handler is None else connection.handler.ctx.variables
-        return float(variables.get("net_write_timeout", self.settings.net_write_timeout_s))
+        self.connections.check_timeouts()
 
     # --- shutdown ---
 
@@ -206,12 +183,14 @@ class SqlServer(ConnectionOwner):
         sessions are sent `error`. Without `predicate`, all sessions and unfinished logins are closed."""
         victims: list[Connection | OtherSession] = [
             connection
-            for connection in self._sessions.values()
-            if predicate is None or (connection.handler is not None and predicate(connection.handler.ctx))
+            for connection in self.connections.sessions.values()
+            if predicate is None or (connection.handler is not None and predicate(connection.handler.client.ctx))
         ]
-        victims += [other for other in self.other_sessions.values() if predicate is None or predicate(other.ctx)]
+        victims += [
+            other for other in self.connections.other_sessions.values() if predicate is None or predicate(other.ctx)
+        ]
         if predicate is None:
-            victims += list(self._half_open)
+            victims += list(self.connections.half_open)
         for connection in victims:
             connection.disconnect(error)
         return len(victims)
@@ -220,22 +199,22 @@ class SqlServer(ConnectionOwner):
         """Stop accepting clients and wait for all sessions to end. Idle sessions close immediately, others after their
         transaction or statement, and all after `timeout_s`."""
         self.is_draining, self.is_transferring = True, self.relays is not None
-        for connection in self._sessions.values():
+        for connection in self.connections.sessions.values():
             connection.leave_core()
-        if self.other_sessions:
+        if self.connections.other_sessions:
             self.services.engine.native.take_back_all()
         await asyncio.sleep(0)  # the statements that waited for locks in the core start again
         await self.remove_unix_listener()
         self.listeners.clear()
         await asyncio.sleep(0)
-        for connection in () if self.is_transferring else list(self._half_open):
+        for connection in () if self.is_transferring else list(self.connections.half_open):
             connection.disconnect(mysql_error(1053))
         deadline_s = self.loop.time() + timeout_s
         while self.client_count:
-            for other in [other for other in self.other_sessions.values() if other.is_idle]:
+            for other in [other for other in self.connections.other_sessions.values() if other.is_idle]:
                 other.disconnect(mysql_error(1053))
-            for connection in list(self._sessions.values()):
-                if connection.handler is not None and connection.handler.ctx.command in DUMP_COMMANDS.values():
+            for connection in list(self.connections.sessions.values()):
+                if connection.handler is not None and connection.handler.client.ctx.command in DUMP_COMMANDS.values():
                     connection.disconnect()  # the command never ends, and the replica reconnects
                 elif not (connection.busy or (self.is_transferring and connection.is_receiving)):
                     self.try_release_session(connection)
@@ -251,13 +230,13 @@ class SqlServer(ConnectionOwner):
     @property
     def client_count(self) -> int:
         """The number of sessions and unfinished logins."""
-        return len(self._sessions) + len(self._half_open) + len(self.other_sessions)
+        return len(self.connections.sessions) + len(self.connections.half_open) + len(self.connections.other_sessions)
 
     def try_release_session(self, connection: Connection, command: bytes | None = None) -> bool:
         """Close or transfer a session between commands. Return False if it has an open transaction. `command` has
         arrived but not started. This is the only chance to catch a client that is never idle."""
         handler = connection.handler
-        if handler is None or self.executor.status_flags(handler.ctx) & STATUS_IN_TRANS:
+        if handler is None or self.executor.status_flags(handler.client.ctx) & STATUS_IN_TRANS:
             return False
         if connection.forwarder is not None and connection.forwarder.in_transaction:
             return False
@@ -285,12 +264,13 @@ class SqlServer(ConnectionOwner):
     # --- statistics ---
 
     def statistics_text(self) -> str:
+        """Return the response to COM_STATISTICS, which ``mysqladmin status`` prints."""
         self.services.statements.flush()
         uptime_s = max(1, int(time.time() - self.services.cluster.started_s))
         status = self.services.status
         questions = status["Questions"]
         return (
-            f"Uptime: {uptime_s}  Threads: {len(self._sessions)}  Questions: {questions}  "
+            f"Uptime: {uptime_s}  Threads: {len(self.connections.sessions)}  Questions: {questions}  "
             f"Slow queries: {self.services.statements.slow_count}  Opens: {status['Opened_tables']}  "
             f"Flush tables: {status['Flush_commands']}  Open tables: {status['Open_tables']}  "
             f"Queries per second avg: {questions / uptime_s:.3f}"

@@ -43,7 +43,7 @@ def check_account_limits(connection: Channel, user: User) -> None:
     A session that is copied or transferred to another instance has passed this check, and doesn't repeat it there.
     """
     server = connection.server
-    server.services.logins.admit(user, lambda: server.count_sessions(user, connection.connection_id))
+    server.services.logins.admit(user, lambda: server.connections.count_sessions(user, connection.connection_id))
 
 
 def report_failed_login(connection: Channel, request: LoginRequest | None, error: Exception | None) -> None:

@@ -17,6 +17,7 @@ import msgpack
 from aurora_mysql.errors import MySQLError, mysql_error
 from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
@@ -45,7 +46,7 @@ def build_resume_request(token: str, scramble: bytes, digest: bytes) -> bytes:
 
 def try_serialize_session(handler: CommandHandler) -> bytes | None:
     """Serialize the session, or return None if it has state that cannot leave this process."""
-    ctx, statements = handler.ctx, handler.statements.export_state()
+    ctx, statements = handler.client.ctx, handler.statements.export_state()
     if ctx.transaction is not None or ctx.temporary or ctx.table_locks or ctx.named_locks or statements is None:
         return None
     document = {
@@ -60,7 +61,12 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
         "id": ctx.connection_id,
         "account": [ctx.user.user, ctx.user.host],
         "roles": [[list(role) for role in roles] for roles in (ctx.roles, ctx.mandatory_roles)],
-        "client": [handler.connection.peer_host, handler.capabilities, handler.collation_id, handler.password_expired],
+        "client": [
+            handler.client.connection.peer_host,
+            handler.client.capabilities,
+            handler.client.collation_id,
+            handler.client.password_expired,
+        ],
         "statements": statements,
         "origins": [
             [key, source.database, source.sql_mode]
@@ -95,7 +101,7 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
         ctx.user_variables[name] = add_collation(ctx.user_variables[name], collation)
     check_online(server.services, ctx)
     connection.peer_host, capabilities, collation_id, expired = session["client"]
-    handler = CommandHandler(connection, ctx, capabilities, collation_id, password_expired=expired)
+    handler = CommandHandler(Client(connection, ctx, capabilities, collation_id, password_expired=expired))
     handler.begin()
     try:
         connection.max_packet_bytes = int(server.executor.session_variable(ctx, "max_allowed_packet"))
@@ -112,7 +118,7 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
 
 async def _restore_statements(handler: CommandHandler, session: dict[str, Any]) -> None:
     """Prepare the statements again, in the session's database and sql_mode if the sender didn't keep their own."""
-    ctx = handler.ctx
+    ctx = handler.client.ctx
     origins = {key: origin for key, *origin in session.get("origins", ())}
 
     def make_source(key: int | str, sql: str) -> StatementSource:
@@ -135,7 +141,7 @@ def _restore_context(connection: Channel, session: dict[str, Any]) -> SessionCon
     user = server.services.engine.catalog.users.get((name, host))
     if user is None:
         raise mysql_error(1045, name, host, "NO")
-    if not server.admits(user):
+    if not server.connections.admits(user):
         raise mysql_error(1040)
     # Keep the connection id, because the client uses it in KILL.
     if server.services.processes.is_free(session["id"]):

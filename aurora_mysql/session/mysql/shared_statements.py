@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.protocol.prepare_cache import PreparedText
-from aurora_mysql.session.mysql.responses import ResponseWriter
 from aurora_mysql.session.mysql.session_states import SessionState
 from aurora_mysql.sql.executor.native_statements import NativeStatements
 from aurora_mysql.sql.parse.text_patterns import MAX_CACHED_CHARS
@@ -13,10 +13,10 @@ from aurora_mysql.sql.statements.transactions.statements import reads_lock
 class SharedStatements:
     """One session's view of them. Call :meth:`forget` before each command that may change the session's settings."""
 
-    __slots__ = ("_found", "_handler")
+    __slots__ = ("_client", "_found")
 
-    def __init__(self, handler: ResponseWriter) -> None:
-        self._handler = handler
+    def __init__(self, client: Client) -> None:
+        self._client = client
         self._found: SessionState | None = None
 
     def set_state(self, state: SessionState) -> None:
@@ -27,12 +27,12 @@ class SharedStatements:
 
     def find_state(self) -> SessionState | None:
         """Return the session's state, or None if it can share no statements."""
-        handler, found = self._handler, self._found
-        if found and found.statements.is_current and found.is_on_writer == handler.server.services.engine.is_writer:
+        client, found = self._client, self._found
+        if found and found.statements.is_current and found.is_on_writer == client.server.services.engine.is_writer:
             return found
-        if not handler.password_expired:
-            self._found = handler.server.session_states.find(
-                handler.ctx, handler.capabilities, handler.collation_id, handler.connection.max_packet_bytes
+        if not client.password_expired:
+            self._found = client.server.session_states.find(
+                client.ctx, client.capabilities, client.collation_id, client.connection.max_packet_bytes
             )
         return self._found
 
@@ -40,8 +40,8 @@ class SharedStatements:
         """Return the statements for the session's next command, or None if its state allows none."""
         if (state := self.find_state()) is None:
             return None
-        handler = self._handler
-        return state.locking_statements if reads_lock(handler.server.services, handler.ctx) else state.statements
+        client = self._client
+        return state.locking_statements if reads_lock(client.server.services, client.ctx) else state.statements
 
     def find_prepared(self, sql: str) -> PreparedText | None:
         """Return what an equivalent session has prepared for a text."""

@@ -138,7 +138,7 @@ class Forwarder:
         text = commands.get_text(payload, self._tracker.find_sql)
         if not self._writer.check_losses(payload, text):
             return False
-        ctx = self._handler.ctx
+        ctx = self._handler.client.ctx
         if ctx.transaction is not None and not ctx.transaction.read_only and self._is_forwarding():
             await statements.commit(ctx)  # it began implicitly before forwarding was turned on, and is empty
         options = await self._choose_writer(payload)
@@ -154,11 +154,11 @@ class Forwarder:
         return True
 
     def _is_forwarding(self) -> bool:
-        return bool(self._handler.ctx.variables.get(READ_CONSISTENCY)) and not self._services.engine.is_writer
+        return bool(self._handler.client.ctx.variables.get(READ_CONSISTENCY)) and not self._services.engine.is_writer
 
     async def _choose_writer(self, payload: bytes) -> int | None:
         """Return the options with which to send the command to the writer, or None if it should run here."""
-        ctx, writer = self._handler.ctx, self._writer
+        ctx, writer = self._handler.client.ctx, self._writer
         if not (writer.is_pinned or self._is_forwarding()):
             return None
         catalog = self._services.engine.catalog
@@ -185,8 +185,8 @@ class Forwarder:
         return Access.INSTANCE_READ if code in _CATALOG_COMMANDS else Access.LOCAL
 
     async def _forward(self, payload: bytes, text: bytes, options: int) -> None:
-        ctx, began_s = self._handler.ctx, time.perf_counter()
-        ctx.command, ctx.state, ctx.info = "Query", "executing on the writer", self._handler.decode(text)
+        ctx, began_s = self._handler.client.ctx, time.perf_counter()
+        ctx.command, ctx.state, ctx.info = "Query", "executing on the writer", self._handler.client.decode(text)
         ctx.command_started_s = time.time()
         self.state.set_counters(self._tracker.counters)
         link = await self._writer.run(

@@ -8,15 +8,14 @@ import math
 import secrets
 import time
 from collections.abc import Callable, Coroutine
-from functools import partial
-from typing import Any, cast
+from typing import Any, TypeVar, cast
 
-from aurora_mysql.core._native import Session, ends_transaction, is_query
+from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
-from aurora_mysql.engine.locks.report import count_held
 from aurora_mysql.errors import MySQLError
 from aurora_mysql.redo.direct_write import write_through
 from aurora_mysql.session.mysql.channel_types import Phase, ProxiedClient
+from aurora_mysql.session.mysql.command_runner import CommandRunner
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.connection import Connection, ConnectionOwner
 from aurora_mysql.session.mysql.login import log_in
@@ -24,20 +23,16 @@ from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.session.routing import link_protocol as link
 from aurora_mysql.session.routing.commands import (
     CHANGE_USER,
-    EXECUTE,
     LONG_DATA,
     QUERY,
-    RESET_CONNECTION,
-    get_text,
 )
-from aurora_mysql.session.routing.link_protocol import Changes, Report, Request, encode_frame, encode_message
-from aurora_mysql.session.routing.read_policy import GLOBAL, ReadPolicy
+from aurora_mysql.session.routing.link_protocol import Request, encode_frame, encode_message
+from aurora_mysql.session.routing.read_policy import ReadPolicy
+from aurora_mysql.session.routing.request_gate import RequestGate
+from aurora_mysql.session.routing.session_reporter import SessionReporter
 from aurora_mysql.session.routing.shared_state import IDENTITY
-from aurora_mysql.session.routing.state_tracker import StateTracker, create_copy
+from aurora_mysql.session.routing.state_tracker import create_copy
 from aurora_mysql.sql.access.server_modes import check_online
-from aurora_mysql.sql.context.variables.variable_definitions import READ_CONSISTENCY
-from aurora_mysql.sql.executor.classifier import Access
-from aurora_mysql.sql.statements.transactions import statements
 
 log = logging.getLogger(__name__)
 
@@ -45,7 +40,7 @@ log = logging.getLogger(__name__)
 _FLUSH_BYTES = 64 << 10
 #: A routed session has one id on all instances. Random ids from this range don't meet those that instances count up.
 _FIRST_ROUTED_ID, _ROUTED_IDS = 1 << 30, 1 << 30
-_READER_ACCESS = (Access.READ, Access.BEGIN_READ_ONLY, Access.END)
+_T = TypeVar("_T")
 
 
 class LinkConnection(Connection):
@@ -57,7 +52,9 @@ class LinkConnection(Connection):
         super().__init__(server, proxied)
         self._policy, self._services = policy, server.services
         self._decoder = link.FrameDecoder()
-        self._tracker: StateTracker | None = None
+        #: These exist from the login to the end of the session.
+        self._reporter: SessionReporter | None = None
+        self._gate: RequestGate | None = None
         self._tls_details: tuple[str, str] | None = None
         self._is_forwarded = False
         self._output: list[bytes | bytearray] = []
@@ -68,7 +65,6 @@ class LinkConnection(Connection):
         #: The last frame was a command that the core has run.
         self._may_lend = False
         self._is_reading_file = False
-        self._read_only_transaction: object = None
 
     # -- frames from the front ------------------------------------------------------------------------------------
 
@@ -87,17 +83,17 @@ class LinkConnection(Connection):
             elif kind == link.PING:
                 if self.phase != Phase.COMMAND:
                     self._note_login_progress()
-                self._send_frame(encode_frame(link.PONG))
+                self.send_frame(encode_frame(link.PONG))
             elif kind == link.LOGIN:
                 self._begin_login()
             elif kind == link.OPEN:
-                self._open_copy(*link.decode_message(body))
+                self._open_copy(link.Opening(*link.decode_message(body)))
             elif kind == link.SECURE:
                 self._tls_details, self._expected = link.decode_message(body), 2
             elif kind == link.ACTIVITY:
                 self._show_activity(body)
             elif kind == link.INTERRUPT and self.handler is not None and self._running is not None:
-                self.handler.ctx.interrupt(whole_connection=False)
+                self.handler.client.ctx.interrupt(whole_connection=False)
 
     def _begin_login(self) -> None:
         self.connection_id = _FIRST_ROUTED_ID + secrets.randbelow(_ROUTED_IDS)
@@ -113,40 +109,39 @@ class LinkConnection(Connection):
 
     def _handle_first_packet(self, payload: bytes) -> None:
         self.phase = Phase.LOGIN
-        self.start(log_in(self, payload, self.logged_in))
+        self._login = CommandRunner(self)
+        self._login.start(log_in(self, payload, self.logged_in))
 
     def logged_in(self, handler: CommandHandler) -> None:
         super().logged_in(handler)
-        self._tracker = StateTracker(handler)
-        self._drop_implied_consistency(handler)
+        self._reporter = SessionReporter(handler, is_forwarded=self._is_forwarded)
+        self._gate = RequestGate(self, handler, self._reporter.tracker, self._policy)
+        self._reporter.drop_implied_consistency()
 
-    def _drop_implied_consistency(self, handler: CommandHandler) -> None:
-        """Keep a new routed session from inheriting write forwarding's default, which is weaker than GLOBAL."""
-        if not self._is_forwarded and self._services.variables.is_read_consistency_implied:
-            handler.ctx.set_variables({READ_CONSISTENCY: GLOBAL})
-            handler.shared.forget()
-
-    def _open_copy(self, state: Changes, counters: link.Counters, is_forwarded: bool) -> None:
+    def _open_copy(self, opening: link.Opening) -> None:
+        state, counters, is_forwarded = opening
         self.phase = Phase.LOGIN  # no client takes part, so a refusal is not a failed handshake
         try:
-            if (refusal := self.server.connection_opened(self)) is not None:
+            if (
+                refusal := self.server.connections.connection_opened(self, is_draining=self.server.is_draining)
+            ) is not None:
                 raise refusal
             handler = create_copy(self, state[IDENTITY] or b"", keeps_id=not is_forwarded)
-            check_online(self._services, handler.ctx)
+            check_online(self._services, handler.client.ctx)
         except MySQLError as error:
             if is_forwarded and error.errno == 1040:
                 self._status["Aurora_fwd_writer_errors_session_limit"] += 1
-            self._send_frame(encode_message(link.REFUSED, [error.errno, error.sqlstate, error.message]))
+            self.send_frame(encode_message(link.REFUSED, link.Refusal(error.errno, error.sqlstate, error.message)))
             self.close()
             return
         self._is_forwarded = is_forwarded
         self._status["Aurora_fwd_writer_open_sessions"] += is_forwarded
         if is_forwarded:  # this copy has a connection id of its own, which the logs must introduce
-            self._services.connection_events.report_login(handler.ctx)
+            self._services.connection_events.report_login(handler.client.ctx)
         handler.begin()
         self.logged_in(handler)
-        assert self._tracker is not None
-        self._tracker.apply(state, counters)
+        assert self._reporter is not None
+        self._reporter.tracker.apply(state, counters)
         self._running = b""
         self._finish_command()
 
@@ -156,74 +151,21 @@ class LinkConnection(Connection):
             return
         handler.mark_idle()
         if text:
-            ctx = handler.ctx
-            ctx.command, ctx.state, ctx.info = "Query", "executing on a reader", handler.decode(text)
+            ctx = handler.client.ctx
+            ctx.command, ctx.state, ctx.info = "Query", "executing on a reader", handler.client.decode(text)
 
     # -- running a command ----------------------------------------------------------------------------------------
 
     def _accept_command(self, request: Request) -> None:
-        handler, tracker = self.handler, self._tracker
-        assert handler is not None and tracker is not None, "the front sends commands only to an open session"
-        tracker.apply(request.changes, request.counters)
+        assert self._reporter is not None and self._gate is not None, "the front sends commands only to an open session"
+        self._reporter.apply(request)
         self.sequence = len(request.payload) // MAX_FRAME + 1 & 0xFF
-        ctx = handler.ctx
-        if request.read_only_isolation is not None and ctx.transaction is None:
-            statements.begin(self._services, ctx, read_only=True, isolation=request.read_only_isolation)
-            self._read_only_transaction = ctx.transaction
-        if not request.options & link.ONLY_READ:
-            self._prepare_and_run(request)
-            return
-        level = ctx.variables.get(READ_CONSISTENCY) or GLOBAL
-        is_end = ctx.transaction is not None and ends_transaction(get_text(request.payload, tracker.find_sql))
-        if not is_end and self._policy.must_wait(ctx, level, request.lsn):
-            self.busy = True
-            self._policy.wait(partial(self._resume, partial(self._check_access, request)))
-        else:
-            self._check_access(request, bool(request.options & link.NO_WRITER) or not self._policy.is_far_behind(ctx))
+        self._gate.admit(request)
 
-    def _check_access(self, request: Request, is_fresh: bool) -> None:
-        """Run a command that only reads, or decline it. This follows the wait, so that the catalog is fresh too."""
-        handler, tracker = self.handler, self._tracker
-        assert handler is not None and tracker is not None
-        if not is_fresh:
-            self._send_frame(encode_frame(link.LAGGING))
-        elif (access := self._policy.try_classify(handler, tracker, request.payload)) is not None:
-            self._run_if_read(request, access)
-        else:
-            self._await(self._policy.classify(handler, tracker, request.payload), partial(self._run_if_read, request))
-
-    def _run_if_read(self, request: Request, access: Access) -> None:
-        if access in _READER_ACCESS:
-            self._prepare_and_run(request, access is Access.READ)
-        else:
-            self._send_frame(encode_frame(link.NEEDS_WRITER))
-
-    def _prepare_and_run(self, request: Request, is_read: bool = False) -> None:
-        assert self._tracker is not None and self.handler is not None
-        self.handler.native.is_replicated_read = is_read
-        statement_id = self._tracker.find_unprepared(request.payload)
-        if statement_id is None:
-            self._run_command(request)
-        else:
-            self._await(self._try_prepare(statement_id), partial(self._run_command, request))
-
-    async def _try_prepare(self, statement_id: int) -> MySQLError | None:
-        assert self._tracker is not None
-        try:
-            await self._tracker.prepare(statement_id)
-        except MySQLError as error:
-            return error
-        return None
-
-    def _await(self, work: Coroutine[Any, Any, Any], then: Callable[[Any], None]) -> None:
-        """Run `work`, and pass its result to `then` outside the task, because a command must start its own task."""
-        self.busy = True
-        self._task = task = self.loop.create_task(work)
-        task.add_done_callback(partial(self._resume, lambda done: then(done.result())))
-
-    def _resume(self, then: Callable[[Any], None], result: Any) -> None:
-        self.busy, self._task = False, None
-        if self.phase == Phase.CLOSED or (self.handler is not None and self.handler.ctx.killed):
+    def resume(self, then: Callable[[_T], None], result: _T) -> None:
+        """Continue a command after a wait by calling `then`, unless the session has ended meanwhile."""
+        self.busy = False
+        if self.phase == Phase.CLOSED or (self.handler is not None and self.handler.client.ctx.killed):
             self.command_done()
             return
         try:
@@ -232,13 +174,13 @@ class LinkConnection(Connection):
             log.exception("connection %d: a routed command failed unexpectedly", self.connection_id)
             self.close()
 
-    def _run_command(self, request: Request, error: MySQLError | None = None) -> None:
+    def run_command(self, request: Request, error: MySQLError | None = None) -> None:
         assert self.handler is not None
-        if self.server.is_draining and self.handler.ctx.transaction is None:
+        if self.server.is_draining and self.handler.client.ctx.transaction is None:
             self.close()
             return
         if request.options & link.CONFIRM_START:
-            self._send_frame(encode_frame(link.STARTED))
+            self.send_frame(encode_frame(link.STARTED))
         self._running = request.payload
         self._began_s = time.perf_counter()
         if error is None:
@@ -254,67 +196,24 @@ class LinkConnection(Connection):
 
     def _finish_command(self) -> None:
         """Send the rest of the response, and DONE."""
-        payload, handler, tracker = self._running, self.handler, self._tracker
-        if payload is None or handler is None or tracker is None or self.phase != Phase.COMMAND:
+        payload, handler, reporter = self._running, self.handler, self._reporter
+        if payload is None or handler is None or reporter is None or self.phase != Phase.COMMAND:
             return
         self._running, self._is_reading_file = None, False
         was_native = handler.native.is_in_core
         self.leave_core()  # the report has the state that the command has left
-        ctx = handler.ctx
-        if self._is_forwarded:
-            if payload and payload[0] in (QUERY, EXECUTE):
-                kind = "select" if is_query(get_text(payload, tracker.find_sql)) else "dml"
-                self._status[f"Aurora_fwd_writer_{kind}_stmt_count"] += 1
-                duration_us = int((time.perf_counter() - self._began_s) * 1e6)
-                self._status[f"Aurora_fwd_writer_{kind}_stmt_duration"] += duration_us
-        elif not ctx.variables.get(READ_CONSISTENCY):
-            ctx.set_variables({READ_CONSISTENCY: GLOBAL})
-            handler.shared.forget()
-        elif payload and payload[0] in (RESET_CONNECTION, CHANGE_USER):
-            self._drop_implied_consistency(handler)
-        isolation = None if ctx.transaction is None else ctx.transaction.isolation
-        # A native commit is acknowledged just before it becomes visible, so the session's own LSN may be higher.
-        lsn = max(self._services.engine.visible_lsn, ctx.seen_lsn)
-        report = Report(self._compute_flags(handler), isolation, lsn, tracker.counters, tracker.collect(payload))
-        self._send_frame(encode_message(link.DONE, report))
+        report = reporter.finish_command(payload, self._began_s)
+        self.send_frame(encode_message(link.DONE, report))
         if was_native and not self._is_forwarded:
             self._may_lend = not report.flags & link.CONTINUES_READ_ONLY
             self.loop.call_soon(self._lend_if_due, report.flags)
 
     def _lend_if_due(self, flags: int) -> None:
-        handler, tracker = self.handler, self._tracker
-        if handler is None or tracker is None or not self._may_lend or self.phase != Phase.COMMAND:
+        handler, reporter = self.handler, self._reporter
+        if handler is None or reporter is None or not self._may_lend or self.phase != Phase.COMMAND:
             return
-        ctx, self._may_lend = handler.ctx, False
-
-        def describe() -> LinkOptions | None:
-            if ctx.warnings or ctx.xa or not self._decoder.is_empty:
-                return None
-            fixed_flags = flags & (link.HOLDS_RESOURCES | link.HOLDS_DATA | link.READ_ONLY_BY_DEFAULT)
-            settings = tracker.pack_settings(autocommit=False), tracker.pack_settings(autocommit=True)
-            return LinkOptions(ctx.variables.get(READ_CONSISTENCY) or GLOBAL, fixed_flags, settings)
-
-        handler.native.lend_link_if_due(describe)
-
-    def _compute_flags(self, handler: CommandHandler) -> int:
-        ctx, services = handler.ctx, self._services
-        flags = link.AUTOCOMMIT if ctx.autocommit else 0
-        if ctx.temporary.tables or handler.statements.has_long_data:
-            flags |= link.HOLDS_DATA | link.HOLDS_RESOURCES
-        if ctx.lock_owner is not None and count_held(services.engine.locks, ctx.lock_owner.id).all:
-            flags |= link.HOLDS_RESOURCES
-        if statements.read_only_of(services, ctx):
-            flags |= link.READ_ONLY_BY_DEFAULT
-        transaction = ctx.transaction
-        if transaction is None:
-            self._read_only_transaction = None
-        elif transaction is self._read_only_transaction:
-            flags |= link.CONTINUES_READ_ONLY
-        elif not (
-            ctx.autocommit or ctx.xa or transaction.uses_tables or transaction.snapshot_lsn or transaction.read_only
-        ) and transaction.isolation == statements.isolation_of(services, ctx):
-            flags |= link.TRANSACTION_IS_EMPTY
-        return flags
+        self._may_lend = False
+        handler.native.lend_link_if_due(lambda: reporter.describe_for_core(flags) if self._decoder.is_empty else None)
 
     # -- frames to the front --------------------------------------------------------------------------------------
 
@@ -326,13 +225,13 @@ class LinkConnection(Connection):
             data, self._unsent = self._unsent + data, b""
         self._status["Bytes_sent"] += len(data)
         if self.busy and not self._output:
-            self.loop.call_soon(self._send_frame)
+            self.loop.call_soon(self.send_frame)
         self._output.append(data)
         self._output_bytes += len(data)
         if self._output_bytes >= _FLUSH_BYTES:
-            self._send_frame()
+            self.send_frame()
 
-    def _send_frame(self, frame: bytes = b"") -> None:
+    def send_frame(self, frame: bytes = b"") -> None:
         """Send the buffered response data, and then `frame`."""
         if self._output:
             frame = b"".join((link.HEADER.pack(self._output_bytes, link.DATA), *self._output, frame))
@@ -348,18 +247,18 @@ class LinkConnection(Connection):
 
     def _request_input(self, *, is_file: bool) -> None:
         self._is_reading_file = is_file
-        self._send_frame(encode_message(link.READ, [self.sequence, is_file]))
+        self.send_frame(encode_message(link.READ, link.InputRequest(self.sequence, is_file)))
 
     # -- what differs from a client's own connection --------------------------------------------------------------
 
     @property
     def secure(self) -> bool:
-        return self._tls_details is not None or (self.handler is not None and self.handler.ctx.tls)
+        return self._tls_details is not None or (self.handler is not None and self.handler.client.ctx.tls)
 
     @property
     def tls_details(self) -> tuple[str, str]:
         if self._tls_details is None and self.handler is not None:
-            status = self.handler.ctx.status
+            status = self.handler.client.ctx.status
             return str(status.get("Ssl_version", "")), str(status.get("Ssl_cipher", ""))
         return self._tls_details or ("", "")
 
@@ -370,8 +269,8 @@ class LinkConnection(Connection):
     def take_back(self, left: Departure, *, was_lent: bool) -> None:
         """Take over the core's frames, or run a command again that the core has undone while the command waited."""
         if was_lent:
-            assert self._tracker is not None
-            self._tracker.skip_native_changes()
+            assert self._reporter is not None
+            self._reporter.tracker.skip_native_changes()
             if left.commit is not None or left.failed is not None:
                 self.busy, self._running = True, bytes((QUERY,))
             self.resume_after_lending(b"", left.unsent, is_broken=left.is_broken)
@@ -379,7 +278,7 @@ class LinkConnection(Connection):
             self.loop.call_soon(self.data_received, b"")
             return
         if left.unread:
-            self.loop.call_soon(self._resume, self._repeat_command, self._running)
+            self.loop.call_soon(self.resume, self._repeat_command, self._running)
         else:
             self.busy = left.commit is not None or left.failed is not None
 
@@ -409,8 +308,8 @@ class LinkConnection(Connection):
 
     def handle_kill(self) -> None:
         self._leave_worker()
-        if self._running is None and self.handler is not None and not self.handler.ctx.killed:
-            self._send_frame(encode_frame(link.INTERRUPT))  # the statement may be running on another instance
+        if self._running is None and self.handler is not None and not self.handler.client.ctx.killed:
+            self.send_frame(encode_frame(link.INTERRUPT))  # the statement may be running on another instance
         super().handle_kill()
 
     def close(self, error: MySQLError | None = None) -> None:
@@ -419,10 +318,10 @@ class LinkConnection(Connection):
         self._leave_worker()
         if self._running is not None and error is not None:
             self.send_error(error)
-        if self.handler is not None and self.handler.ctx.killed:
-            self._send_frame(encode_frame(link.KILLED))
+        if self.handler is not None and self.handler.client.ctx.killed:
+            self.send_frame(encode_frame(link.KILLED))
         else:
-            self._send_frame(encode_frame(link.GOODBYE) if self._running is None else b"")
+            self.send_frame(encode_frame(link.GOODBYE) if self._running is None else b"")
         super().close()
 
     def eof_received(self) -> bool:
@@ -438,6 +337,6 @@ class LinkConnection(Connection):
             events = self._services.connection_events
             if not self._is_forwarded:
                 is_end = self._services.engine.is_writer and not self.server.is_draining
-                (events.adopt if is_end else events.release)(self.handler.ctx)
-        self._tracker = self._read_only_transaction = None
+                (events.adopt if is_end else events.release)(self.handler.client.ctx)
+        self._reporter = self._gate = None
         super()._end_session()

@@ -47,20 +47,20 @@ class ReadPolicy:
         source = _find_source(handler, tracker, payload)
         if source is None:
             return Access.WRITE
-        access = self._classifier.try_classify(self._engine.catalog, handler.ctx, source)
+        access = self._classifier.try_classify(self._engine.catalog, handler.client.ctx, source)
         return None if access is None else self._apply_session_state(handler, payload, access)
 
     async def classify(self, handler: CommandHandler, tracker: StateTracker, payload: bytes) -> Access:
         source = _find_source(handler, tracker, payload)
         if source is None:
             return Access.WRITE
-        access = await self._classifier.classify(self._engine.catalog, handler.ctx, source)
+        access = await self._classifier.classify(self._engine.catalog, handler.client.ctx, source)
         return self._apply_session_state(handler, payload, access)
 
     def _apply_session_state(self, handler: CommandHandler, payload: bytes, access: Access) -> Access:
         """Return WRITE if the statement would begin a transaction that a reader cannot serve, else `access`."""
-        ctx = handler.ctx
-        if handler.password_expired:
+        ctx = handler.client.ctx
+        if handler.client.password_expired:
             return Access.WRITE
         if access in (Access.WRITE, Access.LOCAL, Access.END):
             return access
@@ -129,4 +129,4 @@ def _find_source(handler: CommandHandler, tracker: StateTracker, payload: bytes)
         return None if opens_cursor else tracker.find_source(payload)
     if len(payload) > MAX_CLASSIFIED_CHARS or _OBVIOUS_WRITE.match(payload):
         return None
-    return handler.ctx.make_source(handler.decode(payload[1:].rstrip(b"\0")))
+    return handler.client.ctx.make_source(handler.client.decode(payload[1:].rstrip(b"\0")))

@@ -178,7 +178,7 @@ class RoutedSession(PacketChannel):
             log.exception("a command of the client at %s failed unexpectedly", self.peer_host)
             self.close()
         self.busy, self._task, self._expected = False, None, 0
-        if not self._is_eager and (self._unread_bytes or self._reading_paused):
+        if not self._is_eager and self.has_pending_input:
             self.process()
         self._commands += 1
         if self._commands > self._lend_after:

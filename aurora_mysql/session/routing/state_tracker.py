@@ -11,6 +11,7 @@ import msgpack
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
+from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.routing.link_protocol import Changes, Counters
 from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, ORIGIN, PREPARED_SQL, STATEMENT
@@ -62,23 +63,23 @@ class StateTracker:
 
     @property
     def counters(self) -> Counters:
-        ctx = self._handler.ctx
+        ctx = self._handler.client.ctx
         return ctx.row_count, ctx.found_rows, ctx.last_insert_id
 
     def collect(self, payload: bytes = b"") -> Changes | None:
         """Return what has changed since the last call. `payload` is the only command that has run since then."""
         handler, changes = self._handler, Changes()
-        ctx = handler.ctx
+        ctx = handler.client.ctx
         while self._unused_origins:
             changes[self._unused_origins.pop()] = None
         is_new = ctx is not self._ctx
         if is_new:
             self._ctx = ctx
             changes[IDENTITY] = _pack(_describe_identity(handler))
-        if (settings := (*_get_settings(ctx), handler.password_expired)) != self._settings:
+        if (settings := (*_get_settings(ctx), handler.client.password_expired)) != self._settings:
             self._settings = settings
             changes[_SETTINGS] = self.pack_settings(autocommit=ctx.autocommit)
-            changes[LIMITS] = _pack([handler.wait_timeout_s(), handler.connection.max_packet_bytes])
+            changes[LIMITS] = _pack([handler.client.wait_timeout_s(), handler.client.connection.max_packet_bytes])
         if ctx.warnings != self._warnings:
             self._warnings = list(ctx.warnings)
             changes[_WARNINGS] = _pack([(one.level, one.errno, one.message) for one in ctx.warnings])
@@ -106,7 +107,7 @@ class StateTracker:
 
     def skip_native_changes(self) -> None:
         """Accept the settings as they are, because the core has reported its changes."""
-        self._settings = (*_get_settings(self._handler.ctx), self._handler.password_expired)
+        self._settings = (*_get_settings(self._handler.client.ctx), self._handler.client.password_expired)
 
     def _collect_statements(self, payload: bytes, changes: Changes, *, is_new: bool) -> None:
         statements, code = self._handler.statements, payload[:1]
@@ -133,7 +134,7 @@ class StateTracker:
     def apply(self, changes: Changes | None, counters: Counters) -> None:
         """Apply the changes of another copy of the session."""
         handler = self._handler
-        ctx = self._ctx = handler.ctx
+        ctx = self._ctx = handler.client.ctx
         ctx.row_count, ctx.found_rows, ctx.last_insert_id = counters
         if not changes:
             return
@@ -151,7 +152,7 @@ class StateTracker:
                 self._last_statement_id = value
                 handler.statements.set_last_id(value)
             elif key == LIMITS:
-                handler.connection.max_packet_bytes = value[1]
+                handler.client.connection.max_packet_bytes = value[1]
             elif f"{kind}:" == STATEMENT:
                 self._apply_statement(int(name), value, changes.get(ORIGIN + key))
                 if data is None and ORIGIN + key not in changes:
@@ -164,23 +165,23 @@ class StateTracker:
             elif f"{kind}:" == PREPARED_SQL:
                 source = _MISSING if data is None else self._make_source(value, changes.get(ORIGIN + key))
                 _assign(name, source, ctx.prepared_sql, self._prepared_sql)
-        if handler.tracker is not None:
-            handler.tracker.changes()  # the instance that made the changes has reported them to the client
+        if handler.client.tracker is not None:
+            handler.client.tracker.changes()  # the instance that made the changes has reported them to the client
 
     def _apply_settings(self, settings: dict[str, Any]) -> None:
         handler = self._handler
-        ctx = handler.ctx
+        ctx = handler.client.ctx
         ctx.replace_variables(settings.pop("variables"))
         ctx.mandatory_roles = frozenset(settings.pop("mandatory_roles"))
-        handler.password_expired = settings["password_expired"]
+        handler.client.password_expired = settings["password_expired"]
         for name in settings.keys() & _SETTING_FIELDS:
             setattr(ctx, name, settings[name])
-        self._settings = (*_get_settings(ctx), handler.password_expired)
+        self._settings = (*_get_settings(ctx), handler.client.password_expired)
         handler.shared.forget()
 
     def _make_source(self, sql: str, origin: bytes | None) -> StatementSource:
         """Return a statement's source. An older instance sends no origin, so the session's stands in for it."""
-        return self._handler.ctx.make_source(sql) if origin is None else StatementSource(sql, *_unpack(origin))
+        return self._handler.client.ctx.make_source(sql) if origin is None else StatementSource(sql, *_unpack(origin))
 
     def _apply_statement(self, statement_id: int, entry: tuple[str, Any] | None, origin: bytes | None) -> None:
         statements = self._handler.statements
@@ -235,23 +236,23 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
     user = server.services.engine.catalog.users.get(fields["account"])
     if user is None:
         raise mysql_error(1045, *fields["account"], "NO")
-    if not server.admits(user):
+    if not server.connections.admits(user):
         raise mysql_error(1040)
     if keeps_id:
         if server.services.processes.get(fields["id"]) is not None:
             raise mysql_error(1053)
         connection.connection_id = fields["id"]
     ctx = SessionContext(connection.connection_id, user, **{name: fields[name] for name in _IDENTITY_FIELDS})
-    return CommandHandler(connection, ctx, fields["capabilities"], fields["collation_id"])
+    return CommandHandler(Client(connection, ctx, fields["capabilities"], fields["collation_id"]))
 
 
 def _describe_identity(handler: CommandHandler) -> dict[str, Any]:
-    ctx = handler.ctx
+    ctx = handler.client.ctx
     return {
         "id": ctx.connection_id,
         "account": (ctx.user.user, ctx.user.host),
-        "capabilities": handler.capabilities,
-        "collation_id": handler.collation_id,
+        "capabilities": handler.client.capabilities,
+        "collation_id": handler.client.collation_id,
         **{name: getattr(ctx, name) for name in _IDENTITY_FIELDS},
     }
 

@@ -165,6 +165,6 @@ def test_closing_sessions_tolerates_an_unfinished_tls_handshake(server: FakeServ
     client = RawClient(server.port)
     client.read()
     client.send(login_packet("", capabilities=CAPABILITIES | CLIENT_SSL)[:32])
-    server.wait_until(lambda: any(connection.secure for connection in server.server._half_open))
+    server.wait_until(lambda: any(connection.secure for connection in server.server.connections.half_open))
     assert server.run(lambda: server.server.close_sessions(error=mysql_error(1053))) == 1
     assert client.read() == b""

@@ -11,6 +11,7 @@ from typing import Any
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.errors import StorageError
 from aurora_mysql.session.mysql.channel_types import Phase
+from aurora_mysql.session.mysql.client import Client as LoggedInClient
 from aurora_mysql.session.mysql.commands import CommandHandler
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.session.mysql.protocol import constants
@@ -73,11 +74,13 @@ class Client:
         self.ctx = SessionContext(self.connection.connection_id, User("admin"), database="d")
         apply_charset(self.ctx, 255)
         handler = CommandHandler(
-            self.connection, self.ctx, constants.CLIENT_DEPRECATE_EOF | constants.CLIENT_SESSION_TRACK, 255
+            LoggedInClient(
+                self.connection, self.ctx, constants.CLIENT_DEPRECATE_EOF | constants.CLIENT_SESSION_TRACK, 255
+            )
         )
         self.connection.logged_in(handler)
         handler.begin()
-        handler.apply_limits()
+        handler.client.apply_limits()
         self.connection.command_done()
 
     def send(self, *texts: str) -> None:

@@ -29,7 +29,7 @@ def sql_peers(data_dir: Path, *, reuse_port: bool) -> list[str]:
         if reuse_port:
             fake.call(partial(fake.server.add_listener, "::", port, reuse_port=True))
         clients = [pymysql.connect(host=host, bind_address=host, port=port, user="empty") for host in _CLIENT_HOSTS]
-        return [fake.server._sessions[client.thread_id()].peer_host for client in clients]
+        return [fake.server.connections.sessions[client.thread_id()].peer_host for client in clients]
     finally:
         fake.close()
 

@@ -27,9 +27,9 @@ def only_counts() -> Iterator[None]:
 def session_refs(server: FakeServer) -> list[weakref.ref[Any]]:
     """Return weak references to the connections, handlers, contexts and TLS channels of all sessions."""
     found: list[weakref.ref[Any]] = []
-    for connection in server.server._sessions.values():
+    for connection in server.server.connections.sessions.values():
         assert connection.handler is not None
-        found += [weakref.ref(part) for part in (connection, connection.handler, connection.handler.ctx)]
+        found += [weakref.ref(part) for part in (connection, connection.handler, connection.handler.client.ctx)]
         if connection.tls is not None:
             found.append(weakref.ref(connection.tls))
     return found

@@ -168,7 +168,7 @@ def test_half_open_connections_are_bounded_and_do_not_block_logins(tmp_path: Pat
             assert cursor.fetchall() == ((1,),)
         clients += [RawClient(server.port) for _ in range(300)]
         clients[-1].read()
-        assert server.run(lambda: len(server.server._half_open)) <= 1000
+        assert server.run(lambda: len(server.server.connections.half_open)) <= 1000
         # The oldest connections were evicted first.
         for evicted in clients[:299]:
             assert evicted.read() != b""
@@ -255,7 +255,7 @@ def test_slow_reader_applies_backpressure(server: FakeServer) -> None:
     client = RawClient(server.port)
     client.log_in()
     client.send(b"\x03STREAM 2000", 0)  # 200 MB
-    server.wait_until(lambda: any(c.write_paused for c in server.server._sessions.values()))
+    server.wait_until(lambda: any(c.write_paused for c in server.server.connections.sessions.values()))
     assert server.executor.stream_fetched < 200
     client.close()
     assert server.executor.stream_closed.wait(5)
@@ -296,7 +296,7 @@ def test_max_connections_reserves_one_for_an_administrator(small: FakeServer) ->
         with log_in(small, "admin"), pytest.raises(pymysql.err.OperationalError) as caught:
             log_in(small, "admin")
         assert caught.value.args[0] == 1040
-    small.wait_until(lambda: not small.server._sessions)
+    small.wait_until(lambda: not small.server.connections.sessions)
     log_in(small).close()
 
 
@@ -311,7 +311,7 @@ def test_new_max_connections_applies_immediately(tmp_path: Path) -> None:
             assert caught.value.args[0] == 1040
             for connection in open_ones:
                 connection.close()
-            fake.wait_until(lambda: not fake.server._sessions)
+            fake.wait_until(lambda: not fake.server.connections.sessions)
     finally:
         fake.close()
 
