@@ -9,9 +9,9 @@ import logging
 from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
+from typing import Protocol
 
 from aurora_mysql.errors import CorruptRecordError
-from aurora_mysql.storage.copies.copy_directory import CopyDirectory
 from aurora_mysql.storage.copies.format import SEGMENT_HEADER_BYTES, SegmentHeader
 from aurora_mysql.storage.copies.journal_format import Extents, JournalName, decode_extents
 from aurora_mysql.storage.copies.segment import SegmentName
@@ -20,7 +20,15 @@ from aurora_mysql.storage.io.disk import Disk, read_file, write_all
 log = logging.getLogger(__name__)
 
 
-def replay_journals(copy: CopyDirectory, journals: Iterable[JournalName], *, sync: bool) -> None:
+class JournaledCopy(Protocol):
+    """The part of `LocalCopy` that a replay uses."""
+
+    id: int
+    path: Path
+    disk: Disk
+
+
+def replay_journals(copy: JournaledCopy, journals: Iterable[JournalName], *, sync: bool) -> None:
     """Make the batches in `journals` readable in the copy's segments, and with `sync` also durable there.
 
     Raises:

@@ -1,4 +1,4 @@
-"""One local copy of the redo log: its segment files. copy_directory.py has the identity, fence and history."""
+"""One local copy of the redo log: its identity, fence, epoch history and segment files."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError
-from aurora_mysql.storage.copies.copy_directory import CopyDirectory
+from aurora_mysql.errors import CorruptRecordError, FencedError, StorageError, VolumeFormatError
+from aurora_mysql.storage.copies.copy_directory import MissingCopyError
 from aurora_mysql.storage.copies.format import (
     BATCH_HEADER_BYTES,
+    FENCE_BYTES,
+    FORMAT_VERSION,
     SEGMENT_HEADER_BYTES,
     Fence,
-    SegmentHeader,
     decode_body,
+    decode_history,
+    decode_identity,
     decode_start,
+    encode_history,
     encode_identity,
     encode_start,
     find_last_cpl,
@@ -22,23 +26,138 @@ from aurora_mysql.storage.copies.format import (
 from aurora_mysql.storage.copies.journal_format import JournalName
 from aurora_mysql.storage.copies.journal_replay import replay_journals
 from aurora_mysql.storage.copies.segment import SegmentFile, SegmentName
+from aurora_mysql.storage.copies.segment_allocator import MIN_SEGMENT_BYTES, SegmentAllocator
 from aurora_mysql.storage.io.disk import LOCAL_DISK, NO_SPACE, Disk, File, read_file, write_all, write_atomically
 from aurora_mysql.storage.quorum.epochs import EpochHistory
 from aurora_mysql.storage.quorum.layout import CopyLayout, Record, cached_path
 
-#: The segment size on a disk that is nearly full.
-_MIN_SEGMENT_BYTES = 1 << 20
-#: A segment takes at most this share of the free space. Six copies may allocate theirs on one disk at the same time.
-_FREE_SPACE_DIVISOR = 96
+_LOCK_WAIT_S = 1.0
+_PROBE = bytes(4096)
 
 
-class LocalCopy(CopyDirectory):
+class LocalCopy:
     """All operations on a copy except appending (volume/copy_writer.py). Methods raise OSError if the disk fails.
 
     After a power loss, the last batches may be only in a journal. The methods that read the log replay it themselves.
     """
 
     is_remote = False
+
+    def __init__(self, layout: CopyLayout, cluster_id: str | None, disk: Disk = LOCAL_DISK) -> None:
+        self.disk = disk
+        self.layout = layout
+        self.id = layout.id
+        self.path = layout.path
+        self.cluster_id = cluster_id
+        self.allocator = SegmentAllocator(disk, layout.path)
+
+    def prepare(self) -> None:
+        """Create the copy's directory. Raises StorageError if it is not empty."""
+        self.disk.make_directory(self.path)
+        if self.disk.names(self.path):
+            raise StorageError(f"{self.path} is not empty")
+
+    def check_identity(self) -> None:
+        """Raise MissingCopyError, CorruptRecordError, or VolumeFormatError (newer format or another copy)."""
+        try:
+            raw = read_file(self.disk, cached_path(self.path, "copy.json"))
+        except (FileNotFoundError, NotADirectoryError) as error:
+            raise MissingCopyError(f"copy {self.id} is missing: {self.path}") from error
+        try:
+            version, cluster, number = decode_identity(raw)
+        except (ValueError, KeyError, TypeError) as error:
+            raise CorruptRecordError(f"{self.path / 'copy.json'} can't be read: {error}") from error
+        if version > FORMAT_VERSION:
+            raise VolumeFormatError(
+                f"{self.path} has volume format {version}; this release reads up to format {FORMAT_VERSION}: "
+                "use a newer release"
+            )
+        if self.cluster_id is not None and cluster != self.cluster_id:
+            raise VolumeFormatError(f"{self.path} belongs to cluster {cluster}, not to {self.cluster_id}")
+        if number != self.id:
+            raise VolumeFormatError(f"{self.path} is copy {number}, but the layout says copy {self.id}")
+
+    def describe(self) -> tuple[EpochHistory, bool]:
+        """Return the history and whether the copy is complete. Raises like `check_identity` and `read_history`."""
+        self.check_identity()
+        return self.read_history(), self.is_complete()
+
+    def probe(self) -> None:
+        """Perform a small synced write, so that the caller can measure its latency."""
+        file = self.disk.open(cached_path(self.path, "probe"), "create")
+        try:
+            file.write_synced((_PROBE,), 0)
+        finally:
+            file.close()
+
+    def mark_refilling(self, epoch: int) -> None:
+        """Record that the copy may lack records that it once acknowledged, until `mark_complete`."""
+        write_atomically(self.disk, cached_path(self.path, f"refilling-{epoch:010d}"), b"")
+
+    def mark_complete(self, epoch: int) -> None:
+        """Record that the writer of `epoch` has refilled the copy. Markers of later writers stay."""
+        for name in self.disk.names(self.path):
+            number = name.removeprefix("refilling-")
+            if number != name and number.isdigit() and int(number) <= epoch:
+                self.disk.remove(cached_path(self.path, name))
+        self.disk.sync_directory(self.path)
+
+    def is_complete(self) -> bool:
+        return not any(name.startswith("refilling-") and name[10:].isdigit() for name in self.disk.names(self.path))
+
+    # -- fence and history --------------------------------------------------------------------------------------
+
+    def read_fence(self) -> Fence:
+        return Fence.decode(read_file(self.disk, cached_path(self.path, "fence"))[:FENCE_BYTES])
+
+    def raise_fence(self, fence: Fence, *, create: bool = False) -> None:
+        """Durably set the copy's fence to `fence`.
+
+        The file is overwritten in place, so processes that have it open see the change, and under a lock, so one of two
+        racing writers is refused. With `create`, a missing or unreadable fence is replaced.
+
+        Raises:
+            FencedError: another writer has fenced the copy with an equal or higher epoch; nothing changed.
+        """
+        file = self.disk.open(cached_path(self.path, "fence"), "create" if create else "write")
+        try:
+            if not file.lock(_LOCK_WAIT_S):
+                raise StorageError(f"the fence of copy {self.id} is locked by another process")
+            current = _decode_fence(file, unreadable_is_none=create)
+            if current == fence:
+                return
+            if current is not None and current.epoch >= fence.epoch:
+                raise FencedError(f"copy {self.id} is fenced at epoch {current.epoch}")
+            write_all(file, fence.encode(), 0)
+            file.sync()
+        finally:
+            file.close()
+        if create:
+            self.disk.sync_directory(self.path)
+
+    def read_history(self) -> EpochHistory:
+        """Return the history of the highest epoch in this copy.
+
+        Raises:
+            CorruptRecordError: it is missing or unreadable. An older one is no fallback: it revives void records.
+        """
+        for name in sorted((name for name in self.disk.names(self.path) if _is_history(name)), reverse=True):
+            with contextlib.suppress(FileNotFoundError):  # a newer history has replaced it
+                return decode_history(read_file(self.disk, cached_path(self.path, name)))
+        raise CorruptRecordError(f"copy {self.id} has no readable epoch history")
+
+    def write_history(self, history: EpochHistory) -> None:
+        """Store `history`. Each epoch has its own file, so a stalled writer can't overwrite a later writer's."""
+        name = f"epochs-{history.epoch:010d}"
+        write_atomically(self.disk, cached_path(self.path, name), encode_history(history))
+        names = self.disk.names(self.path)
+        if name not in names:
+            raise CorruptRecordError(f"{name} of copy {self.id} disappeared after it was written")
+        for other in names:
+            if _is_history(other) and other < name:
+                self.disk.remove(cached_path(self.path, other))
+
+    # -- segments ---------------------------------------------------------------------------------------------------
 
     def format(self, cluster_id: str, history: EpochHistory, fence: Fence, *, refilling_for: int | None) -> None:
         """Initialize the directory as an empty copy. With `refilling_for` (an epoch), mark it as incomplete.
@@ -344,54 +463,27 @@ class LocalCopy(CopyDirectory):
         The size is `default_bytes`, or less on a full disk, and at least `min_bytes`.
         """
         previous = max((name.start_lsn for name in self.segments(history) if name.start_lsn < start_lsn), default=0)
-        size = max(self.choose_segment_size(default_bytes), min_bytes)
-        fallback_size = max(_MIN_SEGMENT_BYTES, min_bytes)
+        size = max(self.allocator.choose_segment_size(default_bytes), min_bytes)
+        fallback_size = max(MIN_SEGMENT_BYTES, min_bytes)
         try:
-            return *self.new_segment(epoch, start_lsn, previous, size), size
+            return *self.allocator.new_segment(epoch, start_lsn, previous, size), size
         except OSError as error:
             if error.errno not in NO_SPACE or fallback_size >= size:
                 raise
-            return *self.new_segment(epoch, start_lsn, previous, fallback_size), fallback_size
+            return *self.allocator.new_segment(epoch, start_lsn, previous, fallback_size), fallback_size
 
-    def choose_segment_size(self, default_bytes: int) -> int:
-        """Return `default_bytes`, halved until unused space in segments can't take the reserve of a filling disk."""
-        size, limit_bytes = default_bytes, self.disk.free_bytes(self.path) // _FREE_SPACE_DIVISOR
-        while size > limit_bytes and size >= 2 * _MIN_SEGMENT_BYTES:
-            size //= 2
-        return size
 
-    def new_segment(self, writer_epoch: int, start_lsn: int, previous_start: int, size: int) -> tuple[File, int]:
-        """Durably create a preallocated segment. Return the open file, which the caller closes, and its seed."""
-        header = SegmentHeader(writer_epoch, start_lsn, previous_start, self.new_seed())
-        file, temporary = self.create_temp_segment(header, size)
-        try:
-            self.disk.rename(temporary, cached_path(self.path, SegmentName(start_lsn, writer_epoch).file_name()))
-            self.disk.sync_directory(self.path)
-        except BaseException:
-            file.close()
-            with contextlib.suppress(OSError):
-                self.disk.remove(temporary)
-            raise
-        return file, header.seed
+def _decode_fence(file: File, *, unreadable_is_none: bool) -> Fence | None:
+    try:
+        return Fence.decode(file.read_at(FENCE_BYTES, 0))
+    except CorruptRecordError:
+        if unreadable_is_none:
+            return None
+        raise
 
-    def new_seed(self) -> int:
-        return int.from_bytes(self.disk.entropy(4), "little")
 
-    def create_temp_segment(self, header: SegmentHeader, size: int) -> tuple[File, Path]:
-        """Durably create a preallocated segment under a temporary name. Return the open file and its path."""
-        name = SegmentName(header.start_lsn, header.writer_epoch).file_name()
-        temporary = self.path / f"{name}.{self.disk.entropy(4).hex()}.tmp"
-        file = self.disk.open(temporary, "replace")
-        try:
-            file.allocate(size)
-            write_all(file, header.encode(), 0)
-            file.sync()
-        except BaseException:
-            file.close()
-            with contextlib.suppress(OSError):
-                self.disk.remove(temporary)
-            raise
-        return file, temporary
+def _is_history(name: str) -> bool:
+    return name.startswith("epochs-") and name[7:].isdigit()
 
 
 def _read_valid_records(segment: SegmentFile, history: EpochHistory, next_lsn: int, to_lsn: int) -> Iterator[Record]:

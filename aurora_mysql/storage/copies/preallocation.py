@@ -128,8 +128,8 @@ class SegmentPreallocator:
 
     def _create_and_rename(self, segment: PendingSegment) -> None:
         disk, path = self._copy.disk, self._copy.path
-        segment.size = self._copy.choose_segment_size(segment.size)
-        file, temporary = self._copy.create_temp_segment(segment.header, segment.size)
+        segment.size = self._copy.allocator.choose_segment_size(segment.size)
+        file, temporary = self._copy.allocator.create_temp_segment(segment.header, segment.size)
         try:
             if self._copy.read_fence() == self._fence:
                 with self._lock:

@@ -179,7 +179,7 @@ class JournalLink:
         disk, size_bytes = self._copy.disk, self._options.journal_bytes
         if disk.free_bytes(self._copy.path) < _FREE_SPACE_FACTOR * size_bytes:
             raise OSError(errno.ENOSPC, "the disk is nearly full")
-        name = JournalName(self._owner.epoch, self._copy.new_seed())
+        name = JournalName(self._owner.epoch, self._copy.allocator.new_seed())
         path = self._copy.path / name.file_name()
         with ExitStack() as undo:
             file = disk.open(path, "create")

@@ -361,7 +361,9 @@ class LocalCopyWriter(CopyWriter[LocalCopy]):
             self._start_lsn, last_lsn, self.offset - SEGMENT_HEADER_BYTES, self._size - self.offset
         )
         start_lsn = self._owner.commits.reserve_boundary(target_lsn)
-        header = SegmentHeader(self._fence.epoch, start_lsn, self._start_lsn, self.copy.new_seed(), ahead=True)
+        header = SegmentHeader(
+            self._fence.epoch, start_lsn, self._start_lsn, self.copy.allocator.new_seed(), ahead=True
+        )
         self._preallocator.request(header, self._options.segment_bytes)
 
     def _shut_down(self) -> None:

@@ -88,4 +88,4 @@ def test_rows_are_refused_if_they_would_take_the_reserve(tmp_path, monkeypatch):
 @pytest.mark.parametrize(("free_mib", "size_mib"), [(10_000, 16), (400, 4), (0, 1)])
 def test_segments_are_smaller_on_a_disk_with_little_space(tmp_path, free_mib, size_mib):
     copy = LocalCopy(default_layout(tmp_path)[0], None, Mock(free_bytes=lambda _: free_mib * MIB))
-    assert copy.choose_segment_size(16 * MIB) == size_mib * MIB
+    assert copy.allocator.choose_segment_size(16 * MIB) == size_mib * MIB

@@ -12,6 +12,7 @@ from aurora_mysql.storage.copies.format import Fence, SegmentHeader
 from aurora_mysql.storage.copies.local_copy import LocalCopy, create_volume
 from aurora_mysql.storage.copies.preallocation import NO_LSN, BatchBoundaries, SegmentPreallocator, estimate_next_start
 from aurora_mysql.storage.copies.segment import SegmentFile
+from aurora_mysql.storage.copies.segment_allocator import SegmentAllocator
 from aurora_mysql.storage.io.disk import LOCAL_DISK
 from aurora_mysql.storage.io.runtime import ThreadRuntime, Worker
 from aurora_mysql.storage.quorum.epochs import EpochHistory
@@ -77,7 +78,7 @@ class TestOneCopy:
     def order(self, copy: LocalCopy, start: int) -> tuple[SegmentPreallocator, ManualRuntime]:
         runtime = ManualRuntime()
         following = SegmentPreallocator(copy, self.FENCE, runtime)
-        following.request(SegmentHeader(1, start, 1, copy.new_seed(), ahead=True), 4096)
+        following.request(SegmentHeader(1, start, 1, copy.allocator.new_seed(), ahead=True), 4096)
         return following, runtime
 
     def files(self, copy: LocalCopy) -> list[str]:
@@ -103,7 +104,7 @@ class TestOneCopy:
     def test_abandoned_segment_never_replaces_another(self, copy: LocalCopy) -> None:
         following, runtime = self.order(copy, 50)
         assert following.take(50, 10) is None
-        file, seed = copy.new_segment(1, 50, 1, 8192)
+        file, seed = copy.allocator.new_segment(1, 50, 1, 8192)
         runtime.run()
         assert file.identity() == LOCAL_DISK.identity(copy.path / self.files(copy)[0])
         file.close()
@@ -120,9 +121,9 @@ class TestOneCopy:
     def test_crash_leftovers_are_ignored_and_removed(self, copy: LocalCopy) -> None:
         history = EpochHistory(((1, 1),))
         copy.write_history(history)
-        file, _ = copy.new_segment(1, 1, 0, 4096)
+        file, _ = copy.allocator.new_segment(1, 1, 0, 4096)
         file.close()
-        file, _ = copy.create_temp_segment(SegmentHeader(1, 90, 1, 7, ahead=True), 4096)  # no name yet
+        file, _ = copy.allocator.create_temp_segment(SegmentHeader(1, 90, 1, 7, ahead=True), 4096)  # no name yet
         file.close()
         _, runtime = self.order(copy, 50)
         runtime.run()
@@ -174,7 +175,7 @@ def test_no_commit_waits_for_a_new_segment(volume: Volume, monkeypatch: pytest.M
     def refuse(*_: object) -> None:
         raise AssertionError("a copy's thread makes a segment")
 
-    monkeypatch.setattr(LocalCopy, "new_segment", refuse)
+    monkeypatch.setattr(SegmentAllocator, "new_segment", refuse)
     write(volume, 120)
     for writer in volume.writers():
         assert len(writer.copy.segments()) > 4

@@ -551,7 +551,7 @@ class TestCopy:
     def test_a_short_segment_of_a_failed_writer_hides_nothing(self, rig: VolumeHarness) -> None:
         copy = self.copy(rig)
         for start in (3, 4):
-            file, _ = copy.new_segment(2, start, 1, 4096)
+            file, _ = copy.allocator.new_segment(2, start, 1, 4096)
             file.close()
         assert copy.scan_extent(self.HISTORY)[:2] == (6, 6)
         assert [r.lsn for r in copy.read(self.HISTORY, 5, 6)] == [5, 6]
@@ -561,7 +561,7 @@ class TestCopy:
     def test_fenced_writer_deletes_nothing(self, rig: VolumeHarness) -> None:
         copy = self.copy(rig)
         held = copy.read_fence()
-        file, _ = copy.new_segment(1, 7, 1, 4096)
+        file, _ = copy.allocator.new_segment(1, 7, 1, 4096)
         file.close()
         copy.raise_fence(Fence(9, bytes(16)))
         before = rig.segments(1)
