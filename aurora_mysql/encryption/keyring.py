@@ -10,7 +10,7 @@ import base64
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TypedDict
 from zlib import crc32
 
 from aurora_mysql.encryption.providers import KeyProvider, open_provider
@@ -22,6 +22,14 @@ FORMAT_VERSION = 1
 
 class KeyringFormatError(CorruptRecordError):
     """A keyring that a newer release wrote."""
+
+
+class _Envelope(TypedDict):
+    """The stored JSON. `crc32` covers `body`, which is JSON too."""
+
+    format_version: int
+    crc32: int
+    body: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +82,7 @@ class Keyring:
             CorruptRecordError: it is damaged. KeyringFormatError: a newer release wrote it.
         """
         try:
-            document: dict[str, Any] = json.loads(data)
+            document: _Envelope = json.loads(data)
             if document["format_version"] > FORMAT_VERSION:
                 raise KeyringFormatError(
                     f"{source} has keyring format {document['format_version']}, this release reads {FORMAT_VERSION}"

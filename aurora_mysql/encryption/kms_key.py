@@ -6,11 +6,14 @@ Region, credentials and endpoint come from where boto3 finds them, unless the ke
 from __future__ import annotations
 
 import threading
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
 
 from aurora_mysql.errors import ConfigError, KeyUnavailableError, KeyUnreachableError
 from aurora_mysql.util.aws_environment import choose_ca_bundle, explain_missing_credentials
+
+if TYPE_CHECKING:
+    from botocore.client import BaseClient
 
 _TIMEOUT_S = 5
 _CONTEXT = "aurora-mysql:root-key"
@@ -50,7 +53,7 @@ class KmsKey:
         query = urlencode({key: value for key, value in options.items() if value}, safe=":/")
         self.name = f"kms:{key_id}{'?' if query else ''}{query}"
         self._lock = threading.Lock()
-        self._cached_client: Any = None
+        self._cached_client: BaseClient | None = None
 
     def wrap(self, secret: bytes, context: str) -> bytes:
         response = self._call("encrypt", Plaintext=secret, EncryptionContext={_CONTEXT: context}, KeyId=self._key_id)
@@ -64,7 +67,7 @@ class KmsKey:
         secret: bytes = response["Plaintext"]
         return secret
 
-    def _call(self, operation: str, **arguments: Any) -> Any:
+    def _call(self, operation: str, **arguments: object) -> Any:
         client = self._client()
         from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError  # noqa: PLC0415
 
@@ -85,7 +88,7 @@ class KmsKey:
         except BotoCoreError as error:
             raise KeyUnreachableError(f"KMS key {self._key_id}: {error}") from None
 
-    def _client(self) -> Any:
+    def _client(self) -> BaseClient:
         with self._lock:
             if self._cached_client is None:
                 try:

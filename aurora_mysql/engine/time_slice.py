@@ -13,6 +13,7 @@ from aurora_mysql.engine.locks.manager import Interruptible
 from aurora_mysql.errors import mysql_error
 
 _Item = TypeVar("_Item")
+_Value = TypeVar("_Value")
 
 SLICE_S = 0.002
 _ITEMS_PER_STEP = 10_000
@@ -50,7 +51,7 @@ async def run_to_end(steps: Iterator[None]) -> None:
             pass
 
 
-async def clear_in_slices(items: list[Any] | set[Any] | dict[Any, Any]) -> None:
+async def clear_in_slices(items: list[_Item] | set[_Item] | dict[_Item, _Value]) -> None:
     """Empty a collection, and let other sessions run meanwhile. Freeing a million rows at once takes 0.2 s."""
     remove = items.popitem if isinstance(items, dict) else items.pop
     while len(items) > _ITEMS_PER_STEP:

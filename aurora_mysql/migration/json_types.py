@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from decimal import Decimal
-from typing import Any
 
 from aurora_mysql.catalog.values.json_tags import JsonTag, find_string_tag
 
@@ -40,7 +39,7 @@ def _parse_path(path: str) -> Path:
     )
 
 
-def _format_value(value: Any, path: Path, strings: set[Path]) -> str:
+def _format_value(value: object, path: Path, strings: set[Path]) -> str:
     if isinstance(value, dict):
         members = (f"{json.dumps(key)}: {_format_value(item, (*path, key), strings)}" for key, item in value.items())
         return "{" + ", ".join(members) + "}"

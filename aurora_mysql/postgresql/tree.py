@@ -57,7 +57,7 @@ def _read_node(tokens: Iterator[str]) -> Node:
     return node
 
 
-def _read_value(token: str, tokens: Iterator[str]) -> Any:
+def _read_value(token: str, tokens: Iterator[str]) -> object:
     if token.isascii() and token.removeprefix("-").isdigit():
         return int(token)
     if token in _WORDS:
@@ -76,11 +76,11 @@ def get_type(node: Node) -> int:
     return _BOOL if node["node"] in _CONDITIONS else next((node[name] for name in fields if name in node), 0)
 
 
-def is_row_independent(root: Any) -> bool:
+def is_row_independent(root: object) -> bool:
     return not any(node["node"] in ("VAR", "SUBLINK") or node.get("paramkind") for node in walk(root))
 
 
-def walk(root: Any) -> Iterator[Node]:
+def walk(root: object) -> Iterator[Node]:
     """Yield every node in a node or list, parents first."""
     pending = [root]
     while pending:

@@ -13,13 +13,16 @@ import time
 from collections.abc import Callable, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from aurora_mysql.errors import AuroraError
 from aurora_mysql.query_logs.batches import Event, group_into_batches, split_into_events
 from aurora_mysql.query_logs.files import LogFiles
 from aurora_mysql.query_logs.reader import Position, try_read_block
 from aurora_mysql.util.aws_environment import choose_ca_bundle
+
+if TYPE_CHECKING:
+    from botocore.client import BaseClient
 
 log = logging.getLogger(__name__)
 
@@ -41,7 +44,7 @@ class CloudWatchClient:
 
     def __init__(self, cluster: str, stream: str, *, region: str = "", endpoint: str = "") -> None:
         self._cluster, self._stream, self._region, self._endpoint = cluster, stream, region, endpoint
-        self._client: Any = None
+        self._client: BaseClient | None = None
 
     def rename(self, cluster: str, stream: str) -> None:
         self._cluster, self._stream = cluster, stream
@@ -67,7 +70,7 @@ class CloudWatchClient:
         too_new = len(events) - rejected.get("tooNewLogEventStartIndex", len(events))
         return int(min(too_old + too_new, len(events)))
 
-    def _call(self, operation: str, expected_code: str | None, **arguments: Any) -> Any:
+    def _call(self, operation: str, expected_code: str | None, **arguments: object) -> Any:
         """Return the response, or None if the service answers with the error `expected_code`."""
         try:
             import boto3  # noqa: PLC0415

@@ -8,26 +8,24 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Coroutine, Generator
-from typing import Any
 
 
 class _Begun:
     """The rest of a coroutine that has been started and now waits for `future`."""
 
-    def __init__(self, work: Coroutine[Any, Any, None], future: Any) -> None:
+    def __init__(self, work: Coroutine[object, None, None], future: object) -> None:
         self._work, self._future = work, future
 
-    def __await__(self) -> Generator[Any, Any, None]:
+    def __await__(self) -> Generator[object, None, None]:
         work, waited = self._work, self._future
         while True:
+            thrown: BaseException | None = None
             try:
-                sent = yield waited
+                yield waited  # a task resumes its coroutine only with None
             except BaseException as error:
-                step, argument = work.throw, error
-            else:
-                step, argument = work.send, sent  # type: ignore[assignment]
+                thrown = error
             try:
-                waited = step(argument)
+                waited = work.send(None) if thrown is None else work.throw(thrown)
             except StopIteration:
                 return
 
@@ -36,7 +34,7 @@ async def _rest(begun: _Begun) -> None:
     await begun
 
 
-def run_eagerly(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, None]) -> asyncio.Task[None] | None:
+def run_eagerly(loop: asyncio.AbstractEventLoop, work: Coroutine[object, None, None]) -> asyncio.Task[None] | None:
     """Run `work` to its first wait; the task that runs the rest, None when there is no rest.
 
     `work` must not need a current task before its first wait (asyncio.timeout does: see :func:`ensure_task`).

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Coroutine, Hashable, Sequence
-from typing import Any, Protocol
+from typing import Protocol
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.sql.context.prepared_statement import Prepared, StatementSource
@@ -37,7 +37,7 @@ class ExecutorLike(Protocol):
 
     def try_run_cached(
         self, ctx: SessionContext, sql: str, normalized: Cut | None
-    ) -> Coroutine[Any, Any, Result] | None:
+    ) -> Coroutine[object, None, Result] | None:
         """Return a coroutine that runs `sql` if it is in the text cache, else None. The coroutine needs no current task
         until it first suspends. `normalized` is the text's cache key and literals."""
         ...

@@ -62,7 +62,7 @@ class ConnectionServer:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+    def spawn(self, work: Coroutine[object, None, None]) -> None:
         """Run `work` as a task that may outlive the connection that requested it."""
         self._track(asyncio.create_task(work))
 

@@ -69,7 +69,7 @@ class ThreadPool(ThreadPoolExecutor):
         finally:
             release.set()
 
-    def submit(self, fn: Callable[..., _T], /, *args: Any, **kwargs: Any) -> Future[_T]:
+    def submit(self, fn: Callable[..., _T], /, *args: object, **kwargs: object) -> Future[_T]:
         job, wrap = partial(fn, *args, **kwargs), ThreadPool.wrap_job
         return super().submit(job if wrap is None else wrap(job))
 

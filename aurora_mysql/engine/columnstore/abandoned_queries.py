@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 import duckdb
 
@@ -32,7 +32,7 @@ class AbandonedQueries:
     def __init__(self, executor: Executor, limit: int = _MAX_ABANDONED) -> None:
         self._executor, self._limit = executor, limit
         #: The last operation queued on each cursor.
-        self._last: dict[duckdb.DuckDBPyConnection, asyncio.Future[Any]] = {}
+        self._last: dict[duckdb.DuckDBPyConnection, asyncio.Future[object]] = {}
 
     def __contains__(self, cursor: duckdb.DuckDBPyConnection) -> bool:
         return cursor in self._last
@@ -44,11 +44,11 @@ class AbandonedQueries:
     def has_capacity(self) -> bool:
         return len(self._last) < self._limit
 
-    def add(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[Any]) -> None:
+    def add(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[object]) -> None:
         self._last[cursor] = call
         call.add_done_callback(partial(self._on_done, cursor))
 
-    def _on_done(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[Any]) -> None:
+    def _on_done(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[object]) -> None:
         if not call.cancelled():
             call.exception()  # retrieved so that asyncio doesn't log it
         if self._last.get(cursor) is call:
@@ -62,7 +62,7 @@ class AbandonedQueries:
         else:
             self.add(cursor, asyncio.ensure_future(self._run_after(last, work)))
 
-    async def _run_after(self, last: asyncio.Future[Any], work: Callable[[], object]) -> None:
+    async def _run_after(self, last: asyncio.Future[object], work: Callable[[], object]) -> None:
         await asyncio.wait([last])
         await asyncio.get_running_loop().run_in_executor(self._executor, work)
 

@@ -17,7 +17,7 @@ import fcntl
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Protocol, TypedDict
 
 import duckdb
 from fsspec.spec import AbstractFileSystem
@@ -58,6 +58,12 @@ def mount(
     return lambda path: f"{_PREFIX}{path}"
 
 
+class _FileInfo(TypedDict):
+    name: str
+    size: int
+    type: str
+
+
 class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     """Implements only the part of fsspec that DuckDB uses."""
 
@@ -69,7 +75,7 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
         self._root, self._spill, self._database = root, spill, database
         self._spill_key = None if root is None else RootKey.generate()
 
-    def open(self, path: str, mode: str = "rb", **_: Any) -> _Handle:
+    def open(self, path: str, mode: str = "rb", **_: object) -> _Handle:
         try:
             return self._open_handle(_path(path), mode)
         except FileNotFoundError:
@@ -97,7 +103,7 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
             _lock(encrypted, exclusive=writable)
         return _Handle(encrypted)
 
-    def exists(self, path: str, **_: Any) -> bool:
+    def exists(self, path: str, **_: object) -> bool:
         return self.isfile(path) or self.isdir(path)
 
     def isfile(self, path: str) -> bool:
@@ -108,15 +114,15 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def isdir(self, path: str) -> bool:
         return path_checks.is_dir(_path(path))
 
-    def ls(self, path: str, detail: bool = True, **_: Any) -> list[Any]:
+    def ls(self, path: str, detail: bool = True, **_: object) -> list[_FileInfo] | list[str]:
         entries = [self.info(str(entry)) for entry in _path(path).iterdir()]
         return entries if detail else [entry["name"] for entry in entries]
 
-    def glob(self, path: str, **_: Any) -> list[str]:
+    def glob(self, path: str, **_: object) -> list[str]:
         pattern = _path(path)
         return [str(match) for match in pattern.parent.glob(pattern.name)]
 
-    def info(self, path: str, **_: Any) -> dict[str, Any]:
+    def info(self, path: str, **_: object) -> _FileInfo:
         file = _path(path)
         if path_checks.is_dir(file):
             return {"name": str(file), "size": 0, "type": "directory"}
@@ -134,13 +140,13 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def modified(self, path: str) -> datetime.datetime:
         return datetime.datetime.fromtimestamp(_path(path).stat().st_mtime, datetime.UTC)
 
-    def mkdir(self, path: str, create_parents: bool = True, **_: Any) -> None:
+    def mkdir(self, path: str, create_parents: bool = True, **_: object) -> None:
         try:
             _path(path).mkdir(parents=create_parents, exist_ok=True)
         except OSError as error:
             raise FileAccessError(error) from None
 
-    def rm(self, path: str, **_: Any) -> None:
+    def rm(self, path: str, **_: object) -> None:
         _path(path).unlink()
 
     def rm_file(self, path: str) -> None:
@@ -149,10 +155,10 @@ class _DatabaseFileSystem(AbstractFileSystem):  # type: ignore[misc]
     def rmdir(self, path: str) -> None:
         _path(path).rmdir()
 
-    def mv(self, path1: str, path2: str, **_: Any) -> None:
+    def mv(self, path1: str, path2: str, **_: object) -> None:
         _path(path1).rename(_path(path2))
 
-    def touch(self, path: str, truncate: bool = True, **_: Any) -> None:
+    def touch(self, path: str, truncate: bool = True, **_: object) -> None:
         """Do nothing: DuckDB truncates this way without a size. The column store truncates its file itself."""
 
 

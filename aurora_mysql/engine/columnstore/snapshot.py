@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import duckdb
 import pyarrow as pa
@@ -40,7 +40,7 @@ class QueryResult:
 
     names: list[str]
     types: list[str]
-    rows: list[tuple[Any, ...]]
+    rows: list[Row]
 
 
 def describe(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str]]:
@@ -113,7 +113,7 @@ class AddedValue(NamedTuple):
     """The value that ADD COLUMN gave to the existing rows, as DuckDB SQL and as the value of a row."""
 
     sql: str
-    value: Any
+    value: object
 
 
 def read_added_values(cursor: duckdb.DuckDBPyConnection, table: Table, old: Table) -> dict[str, AddedValue]:

@@ -9,7 +9,7 @@ from collections import OrderedDict
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from functools import partial
-from typing import Any
+from typing import Any, TypeGuard
 
 import duckdb
 
@@ -26,10 +26,10 @@ class StatementCache:
     def __init__(self, max_characters: int = _MAX_CHARACTERS) -> None:
         self._max_characters = max_characters
         self._characters = 0
-        self._statements: OrderedDict[str, Any] = OrderedDict()
+        self._statements: OrderedDict[str, duckdb.Statement] = OrderedDict()
         self._lock = threading.Lock()
 
-    def parse(self, connection: duckdb.DuckDBPyConnection, sql: str) -> Any:
+    def parse(self, connection: duckdb.DuckDBPyConnection, sql: str) -> duckdb.Statement:
         """Return the parsed form of the single statement `sql`.
 
         Raises:
@@ -65,11 +65,13 @@ evict_statement = _STATEMENTS.forget
 _PLACEHOLDERS = re.compile(r"""'(?:[^']|'')*+'|"(?:[^"]|"")*+"|\$(\d+)""")
 
 
-class LazyParam(partial[Any]):
+class LazyParam(partial[object]):
     """A parameter that is expensive to compute. :func:`prepare_query` evaluates it off the event loop."""
 
 
-def prepare_query(connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> tuple[Any, list[Any]]:
+def prepare_query(
+    connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[object]
+) -> tuple[duckdb.Statement | str, list[object]]:
     """Return the statement to execute for `sql`, and the parameters that remain to be bound.
 
     The parser holds the GIL for a millisecond per thousand characters. Long SQL is therefore wrapped in DuckDB's
@@ -99,13 +101,13 @@ def prepare_query(connection: duckdb.DuckDBPyConnection, sql: str, params: Seque
     return f"FROM query({_quote_string(_PLACEHOLDERS.sub(substitute, sql))})", []
 
 
-def _is_long_text(value: Any) -> bool:
+def _is_long_text(value: object) -> TypeGuard[str]:
     return type(value) is str and len(value) > _SLICE_CHARS
 
 
 def _prepare_with_bytes(
-    connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]
-) -> tuple[Any, list[Any]]:
+    connection: duckdb.DuckDBPyConnection, sql: str, params: Sequence[object]
+) -> tuple[duckdb.Statement | str, list[object]]:
     """Prepare a query with its long strings bound as bytes, because DuckDB holds the GIL while validating a string."""
 
     def substitute(match: re.Match[str]) -> str:
@@ -121,9 +123,9 @@ def _prepare_with_bytes(
     )
 
 
-def _encode_list_param(items: list[Any], sql: str, number: int) -> Any:
+def _encode_list_param(items: list[Any], sql: str, number: int) -> Sequence[object] | str:
     """Encode list parameter `number` as one string if the SQL casts it. DuckDB holds the GIL while binding a list."""
-    format_item: Callable[[Any], str] = str
+    format_item: Callable[[str], str] = str
     if f"CAST(${number} AS VARCHAR[])" in sql and None not in items:
         format_item = _quote_list_item
     elif f"CAST(${number} AS BIGINT[])" not in sql:
@@ -136,7 +138,7 @@ def _quote_list_item(text: str) -> str:
     return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
 
 
-def _to_literal(value: Any) -> str | None:
+def _to_literal(value: object) -> str | None:
     """Return a parameter as a SQL literal, or None if its type is not supported."""
     match value:
         case None:

@@ -60,7 +60,7 @@ _CORE_TYPES = {
 _MAX_CHUNK_BYTES = 1 << 30
 
 
-def collation_keys(texts: Any, collation: str | None) -> Any:
+def collation_keys(texts: pa.Array, collation: str | None) -> pa.Array:
     """Apply :func:`collation_key` to an Arrow array of strings."""
     if not has_plain_ascii(collation) or not pc.all(pc.string_is_ascii(texts), skip_nulls=True, min_count=0).as_py():
         keys = [None if v is None else collation_key(v, collation) for v in texts.to_pylist()]
@@ -72,11 +72,11 @@ def collation_keys(texts: Any, collation: str | None) -> Any:
     return pc.ascii_lower(texts)
 
 
-def _join_non_ascii(texts: Any) -> str:
+def _join_non_ascii(texts: pa.Array) -> str:
     return concat_strings(texts.filter(pc.invert(pc.string_is_ascii(texts)))).decode()
 
 
-def arrow_type(column_type: ColumnType) -> Any:
+def arrow_type(column_type: ColumnType) -> pa.DataType:
     """Return the Arrow type that DuckDB reads as the column's storage type."""
     name = duckdb_type(column_type)
     if name.startswith("DECIMAL("):
@@ -88,7 +88,7 @@ def arrow_type(column_type: ColumnType) -> Any:
 _DAY_US = 86_400_000_000
 
 
-def _build_date_array(values: Sequence[Any], kind: Any) -> Any:
+def _build_date_array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
     """Build a date or timestamp array from values that include zero dates."""
     if kind == pa.date32():
         numbers = [
@@ -109,7 +109,7 @@ def _build_date_array(values: Sequence[Any], kind: Any) -> Any:
     return pa.array(micros, type=pa.int64()).view(kind)
 
 
-def arrow_array(values: Sequence[Any], kind: Any) -> Any:
+def arrow_array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
     """Build an Arrow array from storage values. `kind` comes from :func:`arrow_type`."""
     if kind in _DATE_TYPES and any(v.__class__ is ZeroDate for v in values):
         return _build_date_array(values, kind)
@@ -118,12 +118,12 @@ def arrow_array(values: Sequence[Any], kind: Any) -> Any:
     return pa.array(values, type=kind)
 
 
-def arrow_range(count: int, first: int = 0) -> Any:
+def arrow_range(count: int, first: int = 0) -> pa.Array:
     """Return `count` consecutive integers. Converting Python's `range` would hold the GIL for all of them."""
     return pc.cumulative_sum(pa.repeat(1, count), start=first - 1)
 
 
-def _describe_type(kind: Any, is_bignum: bool) -> Any:
+def _describe_type(kind: pa.DataType, is_bignum: bool) -> str | dict[str, list[int]]:
     """Return the core's `ArrowType`."""
     if pa.types.is_decimal(kind):
         return {"decimal": [kind.precision, kind.scale]}
@@ -165,7 +165,7 @@ class ArrowLayout:
             f"CAST({quote(n)} AS BIGNUM) AS {quote(n)}" if n in wide else quote(n) for n in self._schema_names
         ]
 
-    def to_physical(self, rows: ColumnRows) -> Any:
+    def to_physical(self, rows: ColumnRows) -> pa.Table:
         """Convert columnar rows to the physical layout."""
         table = rows.table
         if table.schema.types != self.types:
@@ -175,7 +175,7 @@ class ArrowLayout:
         arrays += [collation_keys(rows.column(position), collation) for position, collation in self.hidden]
         return pa.table(arrays, names=self._schema_names)
 
-    def physical_keys(self, keys: ColumnRows) -> Any:
+    def physical_keys(self, keys: ColumnRows) -> pa.Table:
         """Convert columnar key values to the normalized key columns k0, k1, ..."""
         arrays = []
         for number, position in enumerate(self.table.key_positions):
@@ -185,16 +185,16 @@ class ArrowLayout:
             )
         return pa.table(arrays, names=[f"k{i}" for i in range(len(arrays))])
 
-    def rows(self, rows: Sequence[Row]) -> Any:
+    def rows(self, rows: Sequence[Row]) -> pa.Table:
         types = self.types + [pa.string()] * len(self.hidden)
         table = self._build(self._hidden_keys.extend(rows), self._schema_names, types, self._row_types)
         self._record_string_stats(table.columns)
         return table
 
-    def keys(self, keys: Sequence[Key]) -> Any:
+    def keys(self, keys: Sequence[Key]) -> pa.Table:
         return self._build(Rows(keys), [f"k{i}" for i in range(len(self.key_types))], self.key_types, self._key_types)
 
-    def _build(self, rows: Rows, names: list[str], types: list[Any], described: str) -> Any:
+    def _build(self, rows: Rows, names: list[str], types: list[pa.DataType], described: str) -> pa.Table:
         count = len(rows)
         if count > 1 and rows.size_bytes > _MAX_CHUNK_BYTES:
             halves = rows[: count // 2], rows[count // 2 :]
@@ -206,7 +206,7 @@ class ArrowLayout:
                 self.irregular_values.add(self.table.id, Irregular.DATES)
         return pa.Table.from_arrays(arrays, names=names)
 
-    def _record_string_stats(self, arrays: Sequence[Any]) -> None:
+    def _record_string_stats(self, arrays: Sequence[pa.Array]) -> None:
         """Record the letter cases in string columns, and any characters that DuckDB compares differently from MySQL."""
         irregular, table_id, cases = self.irregular_values, self.table.id, self._case_stats
         if irregular is not None and irregular.get(table_id) & Irregular.STRINGS:

@@ -11,10 +11,11 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Collection, Iterable, Sequence
 from enum import IntFlag
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgpack
 import numpy as np
+import pyarrow as pa
 
 from aurora_mysql.catalog.collations.keys import collation_key
 from aurora_mysql.catalog.duckdb_schema import duckdb_collation, quote
@@ -127,7 +128,7 @@ class CaseStats:
         return packed
 
 
-def concat_strings(texts: Any) -> bytes:
+def concat_strings(texts: pa.Array) -> bytes:
     _, offsets, data = texts.buffers()
     if data is None or not len(texts):
         return b""

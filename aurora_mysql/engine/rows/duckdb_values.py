@@ -10,10 +10,11 @@ import duckdb
 
 from aurora_mysql.catalog.values.wide_decimal import NATIVE_DIGITS, from_bignum
 from aurora_mysql.catalog.values.zero_date import ZeroDate, decode_zero_date, encode_zero_date
+from aurora_mysql.redo.record import Row
 
 _DATES = ("DATE", "TIMESTAMP")
 
-Rows = list[tuple[Any, ...]]
+Rows = list[Row]
 
 #: The client holds the GIL while it builds rows. Small batches unblock the event loop and cost no extra time.
 _FETCH_BATCH_ROWS = 64
@@ -37,7 +38,7 @@ def convert_fetched(rows: Rows, types: Sequence[str]) -> Rows:
     return rows
 
 
-def to_duckdb_param(value: Any) -> Any:
+def to_duckdb_param(value: Any) -> object:
     """Convert `value` to a parameter for a DuckDB statement."""
     if value.__class__ is Decimal and len(value.as_tuple().digits) > NATIVE_DIGITS:
         return format(value, "f")

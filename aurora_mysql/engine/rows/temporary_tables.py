@@ -10,7 +10,6 @@ import asyncio
 import itertools
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
 
 import pyarrow as pa
 
@@ -49,7 +48,7 @@ class TemporaryRows:
         self.version = 0
         self.size_bytes = 0
         self._unique: dict[str, dict[Key, Key]] = {name: {} for name in keys.unique}
-        self._arrow: Any = None
+        self._arrow: pa.Table | None = None
         self._arrow_version = -1
 
     def find_unique(self, index: str, value: Key) -> Row | None:
@@ -88,7 +87,7 @@ class TemporaryRows:
             if value is not None and self._unique[name].get(value) == key:
                 del self._unique[name][value]
 
-    def arrow(self) -> Any:
+    def arrow(self) -> pa.Table:
         """Return all rows in the physical layout, cached per version."""
         if self._arrow_version != self.version:
             rows = list(self.rows.values())

@@ -55,10 +55,10 @@ class StoredIndex:
 class _Derived:
     position: int
     collation: str | None
-    of_array: Callable[[Any], Any] | None
+    of_array: Callable[[pa.Array], pa.Array] | None
     prefix_length: int | None
 
-    def compute(self, array: Any) -> Any:
+    def compute(self, array: pa.Array) -> pa.Array:
         if self.prefix_length is not None:
             cut = pc.binary_slice if pa.types.is_binary(array.type) else pc.utf8_slice_codeunits
             array = cut(array, 0, self.prefix_length)
@@ -256,7 +256,7 @@ def select_column(column: Column) -> str:
     return f"epoch_us({name})" if column.type.name == "time" else name
 
 
-def _format_decimals(column: Column, array: Any) -> Any:
+def _format_decimals(column: Column, array: pa.Array) -> pa.Array:
     """Print the decimals that Arrow can't print correctly. Return other arrays unchanged."""
     if is_wide(column.type):
         values = [None if text is None else from_bignum(text) for text in array.to_pylist()]
@@ -267,7 +267,7 @@ def _format_decimals(column: Column, array: Any) -> Any:
     return pa.array([None if value is None else format(value, "f") for value in values], pa.string())
 
 
-def _copy_buffers(array: Any, kind: str) -> tuple[bytes, bytes, bytes]:
+def _copy_buffers(array: pa.Array, kind: str) -> tuple[bytes, bytes, bytes]:
     # Concatenating removes the offset of a slice.
     buffers = pa.concat_arrays([array]).cast(_BUFFER_TYPES[kind]).buffers()
     validity, fixed, strings = (b"" if buffer is None else buffer.to_pybytes() for buffer in [*buffers, None][:3])

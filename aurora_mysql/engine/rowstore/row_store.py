@@ -9,7 +9,6 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Executor
 from pathlib import Path
-from typing import Any
 
 from aurora_mysql.catalog.model import Catalog
 from aurora_mysql.catalog.model import Table as TableDefinition
@@ -160,7 +159,7 @@ class RowStore:
         if self._catch_up is not None:
             await asyncio.wait((self._catch_up[1],))
 
-    def _start_service(self, work: Coroutine[Any, Any, None]) -> None:
+    def _start_service(self, work: Coroutine[object, None, None]) -> None:
         def report(task: asyncio.Task[None]) -> None:
             if not task.cancelled():
                 log.error("a background task of the row store has ended", exc_info=task.exception())

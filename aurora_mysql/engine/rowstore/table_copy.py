@@ -7,7 +7,6 @@ import logging
 from collections import deque
 from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator
 from itertools import groupby, takewhile
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -163,7 +162,7 @@ class TableCopy:
         if self._applying is None:
             self._applying = self._workers.start(self._run(self._apply_backlog))
 
-    async def _run(self, work: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    async def _run(self, work: Callable[[], Coroutine[object, None, None]]) -> None:
         try:
             await work()
         except (*STORE_ERRORS, ReloadError) as error:
@@ -180,7 +179,8 @@ class TableCopy:
             elif self._backlog_rows <= MAX_INLINE_ROWS and self._is_quick(first):
                 _apply_change(self.native, self.layout, lsn, first, horizon_lsn)
             else:
-                changes: Any = list(takewhile(lambda item: isinstance(item[1], TableChange), self._backlog))
+                leading = takewhile(lambda item: isinstance(item[1], TableChange), self._backlog)
+                changes = [(at, change) for at, change in leading if isinstance(change, TableChange)]
                 await self._workers.run_steps(self._apply_changes(changes))
                 count = len(changes)
             for _ in range(count):

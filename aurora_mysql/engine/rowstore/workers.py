@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Generator
 from concurrent.futures import Executor
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import duckdb
 
@@ -24,7 +24,7 @@ class Workers:
         self.prefetches = asyncio.Semaphore(1)
         self._tasks: set[asyncio.Task[None]] = set()
 
-    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+    def start(self, work: Coroutine[object, None, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(work, name="row-store")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -34,7 +34,7 @@ class Workers:
         while self._tasks:
             await asyncio.wait(self._tasks)
 
-    def run(self, work: Callable[..., _Result], *arguments: Any) -> asyncio.Future[_Result]:
+    def run(self, work: Callable[..., _Result], *arguments: object) -> asyncio.Future[_Result]:
         return asyncio.get_running_loop().run_in_executor(self._executor, work, *arguments)
 
     async def query(self, work: Callable[[duckdb.DuckDBPyConnection], _Result]) -> _Result:

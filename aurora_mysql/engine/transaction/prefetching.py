@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -58,7 +57,7 @@ def _fetch_by_index(
     return _fetch_matching(table, *search.build_join(dict.fromkeys(values, ()), is_irregular=is_irregular), cursor)
 
 
-async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, Sequence[Any]]) -> list[Row]:
+async def fetch_candidates(tx: Transaction, table: Table, wanted: Mapping[str, Sequence[object]]) -> list[Row]:
     """Return at least the committed rows that equal one of the rows whose columns are in `wanted`."""
     await tx.use_table(table)
     await wait_until_applied(tx, table)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, Never, TypeVar
 
 import duckdb
 import pyarrow as pa
@@ -55,12 +55,12 @@ _ARROW_NATIVE_TYPES = frozenset(
 class QueryStream:
     """A result fetched in batches. Exhaust it or call :meth:`aclose`; the transaction reads nothing else meanwhile."""
 
-    def __init__(self, names: list[str], types: list[str], batches: AsyncIterator[list[tuple[Any, ...]]]) -> None:
+    def __init__(self, names: list[str], types: list[str], batches: AsyncIterator[list[Row]]) -> None:
         self.names = names
         self.types = types
         self._batches = batches
 
-    def __aiter__(self) -> AsyncIterator[list[tuple[Any, ...]]]:
+    def __aiter__(self) -> AsyncIterator[list[Row]]:
         return self._batches
 
     async def aclose(self) -> None:
@@ -89,11 +89,11 @@ class EncodedStream(Generic[_T]):
 async def run_query(
     tx: Transaction,
     sql: str,
-    params: Sequence[Any] = (),
+    params: Sequence[object] = (),
     *,
     tables: Sequence[Table],
     latest: bool = False,
-    relations: Mapping[str, Any] | None = None,
+    relations: Mapping[str, pa.Table] | None = None,
 ) -> QueryResult:
     """Run a DuckDB SELECT over `tables` (named ``t<id>``) with $1..$n bound to `params`.
 
@@ -114,10 +114,10 @@ async def run_query(
         return await call_duckdb(tx, cursor, run)
 
 
-async def query_value(tx: Transaction, sql: str, params: Sequence[Any]) -> Any:
+async def query_value(tx: Transaction, sql: str, params: Sequence[object]) -> Any:
     """Return the value of a query without tables, which may run while the transaction streams another result."""
 
-    def run(cursor: duckdb.DuckDBPyConnection) -> Any:
+    def run(cursor: duckdb.DuckDBPyConnection) -> object:
         cursor.execute(*prepare_query(cursor, sql, params))
         return convert_fetched(cursor.fetchall(), describe(cursor)[1])[0][0]
 
@@ -127,11 +127,11 @@ async def query_value(tx: Transaction, sql: str, params: Sequence[Any]) -> Any:
 async def query_for_write(
     tx: Transaction,
     sql: str,
-    params: Sequence[Any] = (),
+    params: Sequence[object] = (),
     *,
     tables: Sequence[Table],
     latest: bool = False,
-    relations: Mapping[str, Any] | None = None,
+    relations: Mapping[str, pa.Table] | None = None,
     order: Sequence[int] = (),
 ) -> WriteInput:
     """Run :func:`run_query` for a result that may be large, and sort it by the columns `order`. Raises 1114."""
@@ -160,17 +160,17 @@ async def query_for_write(
 async def query_stream(
     tx: Transaction,
     sql: str,
-    params: Sequence[Any] = (),
+    params: Sequence[object] = (),
     *,
     tables: Sequence[Table],
     latest: bool = False,
-    relations: Mapping[str, Any] | None = None,
+    relations: Mapping[str, pa.Table] | None = None,
 ) -> QueryStream:
     """Run :func:`run_query` and stream the result in batches, to bound its memory."""
     reading = open_cursor(tx, sql, params, tables, latest, relations)
     cursor = await reading.__aenter__()
 
-    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str], list[tuple[Any, ...]]]:
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[list[str], list[str], list[Row]]:
         cursor.execute(*prepare_query(cursor, sql, params))
         names, types = describe(cursor)
         return names, types, convert_fetched(cursor.fetchmany(STREAM_BATCH_ROWS), types)
@@ -181,7 +181,7 @@ async def query_stream(
         await reading.__aexit__(type(error), error, error.__traceback__)
         raise
 
-    async def batches() -> AsyncIterator[list[tuple[Any, ...]]]:
+    async def batches() -> AsyncIterator[list[Row]]:
         rows = first
         while rows:
             yield rows
@@ -202,13 +202,13 @@ async def query_stream(
 async def query_encoded(
     tx: Transaction,
     sql: str,
-    params: Sequence[Any] = (),
+    params: Sequence[object] = (),
     *,
     tables: Sequence[Table],
     encode: Callable[[pa.RecordBatch], _T],
     batch_rows: int,
     latest: bool = False,
-    relations: Mapping[str, Any] | None = None,
+    relations: Mapping[str, pa.Table] | None = None,
 ) -> EncodedStream[_T]:
     """Run :func:`run_query` and stream what `encode` returns for each Arrow batch.
 
@@ -219,12 +219,12 @@ async def query_encoded(
     loop = asyncio.get_running_loop()
     readers = ExitStack()
 
-    def step(reader: Any) -> _T | None:
+    def step(reader: pa.RecordBatchReader) -> _T | None:
         if (batch := read_arrow_batch(reader)) is None:
             return None
         return encode(batch) if batch.num_rows else step(reader)
 
-    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[Any, _T | None, _T | None]:
+    def start(cursor: duckdb.DuckDBPyConnection) -> tuple[pa.RecordBatchReader, _T | None, _T | None]:
         reader = readers.enter_context(_relation(cursor, sql, params).to_arrow_reader(batch_rows))
         first = step(reader)
         second = None if first is None else step(reader)
@@ -273,7 +273,7 @@ async def query_encoded(
 
 
 async def find_by_columns(
-    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
+    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[object], collations: Sequence[str | None]
 ) -> list[Row]:
     """Return the result of :func:`spool_by_columns` as one list."""
     found = await spool_by_columns(tx, table, columns, values, collations)
@@ -281,7 +281,7 @@ async def find_by_columns(
 
 
 async def spool_by_columns(
-    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[Any], collations: Sequence[str | None]
+    tx: Transaction, table: Table, columns: Sequence[str], values: Sequence[object], collations: Sequence[str | None]
 ) -> WriteInput:
     """Return the newest committed and own rows whose `columns` may equal `values`, for a foreign key.
 
@@ -325,7 +325,7 @@ async def spool_by_columns(
 
 
 async def _search_row_store(
-    tx: Transaction, table: Table, columns: IndexColumns, values: Sequence[Any]
+    tx: Transaction, table: Table, columns: IndexColumns, values: Sequence[object]
 ) -> list[Row] | None:
     """Return the newest committed and own rows with some values, unless they are many. Raises NotLoadedError."""
     view, wanted = await open_table(tx, table, latest=True), columns.normal(values)
@@ -338,23 +338,23 @@ async def _search_row_store(
     return await view.own.try_overlay(found, name, lambda row: columns.normal(pick(row)), wanted, MAX_ROWS)
 
 
-def _bind_value(column: Column, number: int, value: Any) -> tuple[str, Any]:
+def _bind_value(column: Column, number: int, value: Any) -> tuple[str, object]:
     """Return the SQL and the value of parameter `number`, which is compared with `column`."""
     if is_wide(column.type):
         return f"CAST(${number} AS BIGNUM)", to_bignum(value)
     return f"${number}", to_duckdb_param(value)
 
 
-def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[Any]) -> duckdb.DuckDBPyRelation:
+def _relation(cursor: duckdb.DuckDBPyConnection, sql: str, params: Sequence[object]) -> duckdb.DuckDBPyRelation:
     query, unbound = prepare_query(cursor, sql, params)
     return cursor.sql(query, params=unbound)
 
 
-async def _no_batches() -> AsyncIterator[Any]:
+async def _no_batches() -> AsyncIterator[Never]:
     return
     yield
 
 
-async def _one_batch(rows: list[tuple[Any, ...]]) -> AsyncIterator[list[tuple[Any, ...]]]:
+async def _one_batch(rows: list[Row]) -> AsyncIterator[list[Row]]:
     if rows:
         yield rows

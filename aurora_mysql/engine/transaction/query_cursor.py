@@ -7,9 +7,9 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
-from typing import Any
 
 import duckdb
+import pyarrow as pa
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.columnstore.snapshot import (
@@ -53,7 +53,7 @@ async def open_cursor(
     params: Sequence[object],
     tables: Sequence[Table],
     latest: bool,
-    relations: Mapping[str, Any] | None = None,
+    relations: Mapping[str, pa.Table] | None = None,
 ) -> AsyncIterator[duckdb.DuckDBPyConnection]:
     """Yield a cursor for the query `sql` only. See `run_query` for the arguments."""
     engine, began_s = tx.engine, time.monotonic()

@@ -95,6 +95,6 @@ def decode_state(data: bytes, pause: Callable[[], None]) -> tuple[PreparedState,
     return PreparedState(commit.changes, locks, *large), commit.size_bytes + sum(map(len, packed_locks))
 
 
-def _pack_key_value(value: Any) -> Any:
+def _pack_key_value(value: object) -> msgpack.ExtType:
     # A statement may lock a key that no column could store. An equal Decimal names the same lock.
     return pack_value(Decimal(value) if isinstance(value, int) else value)

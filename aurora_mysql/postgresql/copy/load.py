@@ -63,7 +63,7 @@ class LoadPlan:
         await inserter.finish()
         return inserter.affected
 
-    async def _read_column(self, session: Session, rows: list[Parameters], at: int, line: int) -> Sequence[Any]:
+    async def _read_column(self, session: Session, rows: list[Parameters], at: int, line: int) -> Sequence[object]:
         """Convert one column of the rows that start at `line`. After an error, bisect them to report its line."""
         codec = self._codecs[at]
         try:
@@ -75,7 +75,7 @@ class LoadPlan:
             error.fields["W"] = f"COPY {self._scope.relation.name}, line {line}, column {codec.attribute.name}"
             raise
 
-    async def _convert(self, session: Session, codec: ColumnCodec, values: Parameters) -> Sequence[Any]:
+    async def _convert(self, session: Session, codec: ColumnCodec, values: Parameters) -> Sequence[object]:
         if self._copy.format != "binary" and await asyncio.to_thread(_are_plain, codec, values):
             return values
         converted, unusual = await asyncio.to_thread(_convert_usual, codec, self._scope.builtins, values)
@@ -126,13 +126,15 @@ def _are_plain(codec: ColumnCodec, values: Sequence[Any]) -> bool:
     return precision > scale and all(map(re.compile(form).fullmatch, texts))
 
 
-def _convert_usual(codec: ColumnCodec, builtins: Builtins, values: Parameters) -> tuple[dict[Any, Any], Parameters]:
+def _convert_usual(
+    codec: ColumnCodec, builtins: Builtins, values: Parameters
+) -> tuple[dict[str | bytes | None, object], Parameters]:
     """Return the engine's inputs for the distinct values, and the values that the mirror must read."""
     own = find_type(builtins, codec.attribute.type_oid, codec.attribute.typmod)
     if codec.attribute.domain_oid or own.family in ("opaque", "enum"):
         return {}, list(dict.fromkeys(values))
     reader = make_codec([own.describe_parameter()], [own.describe(is_printed=False)])
-    converted: dict[Any, str | None] = {None: None}
+    converted: dict[str | bytes | None, str | None] = {None: None}
     unusual = []
     for value in dict.fromkeys(values):
         row = None if value is None else reader.decode([value])
@@ -159,7 +161,7 @@ def _apply_modifier(own: ValueType, text: str) -> str | None:
     return text if own.typmod < 0 or len(fraction) <= own.typmod else None
 
 
-def _parse_all(codec: ColumnCodec, texts: list[str | None]) -> list[Any]:
+def _parse_all(codec: ColumnCodec, texts: list[str | None]) -> Sequence[object]:
     """Return the engine's inputs. Numbers stay text, as in plain chunks."""
     values = list(map(codec.parse, texts))
     return texts if codec.accepts_text and codec.attribute.type_oid in (*types.INTEGERS, types.NUMERIC) else values

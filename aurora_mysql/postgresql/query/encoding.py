@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
@@ -65,7 +63,7 @@ def format_binary(translation: Translation, value: Value) -> str:
     return f"CAST(CASE {sql} {infinities} ELSE {number} END AS {integer})"
 
 
-def encode_rows(rows: Any, column_count: int) -> RowBatch:
+def encode_rows(rows: pa.StructArray, column_count: int) -> RowBatch:
     """Encode an Arrow array of structs that have the formatted columns."""
     parts = []
     message_bytes = np.full(len(rows), 6 + 4 * column_count, np.int32)
@@ -82,6 +80,6 @@ def encode_rows(rows: Any, column_count: int) -> RowBatch:
     return RowBatch(messages.buffers()[2][: int(message_bytes.sum()) + len(rows)].to_pybytes(), len(rows))
 
 
-def _to_big_endian(numbers: Any) -> Any:
+def _to_big_endian(numbers: np.ndarray) -> pa.Array:
     data = pa.py_buffer(numbers.astype(numbers.dtype.newbyteorder(">")))
     return pa.Array.from_buffers(pa.binary(numbers.itemsize), len(numbers), [None, data]).cast(pa.binary())

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence
 from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from aurora_mysql.errors import mysql_error
 from aurora_mysql.postgresql import types
@@ -150,7 +150,7 @@ class _RowsQuery(Query):
         )
 
 
-def _find_columns(statement: Statement, item: Any) -> Iterator[tuple[tuple[int, int], int]]:
+def _find_columns(statement: Statement, item: object) -> Iterator[tuple[tuple[int, int], int]]:
     """Yield the columns of the outermost query that `item` reads, with their types."""
     for node in find_outer_nodes(item):
         if node["node"] == "VAR":

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import AsyncExitStack, aclosing, contextmanager
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypedDict, TypeVar, Unpack
 
 import duckdb
+import pyarrow as pa
 
+from aurora_mysql.catalog.model import Table
 from aurora_mysql.engine.transaction.queries import query_encoded, query_stream, run_query
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.postgresql.errors import PgError
@@ -27,6 +29,7 @@ from aurora_mysql.postgresql.translate.scope import Select
 from aurora_mysql.postgresql.translate.select import make_root_scope, translate_query
 from aurora_mysql.postgresql.translate.values import Value
 from aurora_mysql.postgresql.tree import Node, walk
+from aurora_mysql.redo.record import Row
 from aurora_mysql.util.closing_stream import ClosingStream, close
 
 _Batch = TypeVar("_Batch")
@@ -34,6 +37,13 @@ _Batch = TypeVar("_Batch")
 #: PostgreSQL allows 1,664 columns in a result.
 MAX_MIRROR_COLUMNS = 1600
 _BATCH_ROWS = 4096
+
+
+class _Sources(TypedDict):
+    """The stored tables and the Arrow tables that a query reads."""
+
+    tables: list[Table]
+    relations: dict[str, pa.Table]
 
 
 class Query:
@@ -48,9 +58,7 @@ class Query:
         has_union = any(part.get("setOperations") for part in walk(node))
         self._precision = Precision.WIDE if has_union else Precision.NARROW
 
-    async def fetch(
-        self, session: Session, params: Parameters, latest: bool = False
-    ) -> ClosingStream[list[tuple[Any, ...]]]:
+    async def fetch(self, session: Session, params: Parameters, latest: bool = False) -> ClosingStream[list[Row]]:
         """Return batches of rows: the targets as text, with timestamptz in UTC, and then the stored values."""
 
         def format_rows(translation: Translation, select: Select) -> str:
@@ -58,7 +66,9 @@ class Query:
             texts = [format_text(translation, column, in_utc=True) for column in select.columns[:count]]
             return select.to_sql(texts + [column.sql for column in select.columns[count:]])
 
-        async def start(tx: Transaction, sql: str, values: list[Any], **sources: Any) -> AsyncIterator[list[Any]]:
+        async def start(
+            tx: Transaction, sql: str, values: list[object], **sources: Unpack[_Sources]
+        ) -> AsyncIterator[list[Row]]:
             return aiter(await query_stream(tx, sql, values, latest=latest, **sources))
 
         return await self._run(session, params, format_rows, start)
@@ -86,7 +96,9 @@ class Query:
         async def yield_plan(plan: str) -> AsyncIterator[str]:
             yield plan
 
-        async def start(tx: Transaction, sql: str, values: list[Any], **sources: Any) -> AsyncIterator[str]:
+        async def start(
+            tx: Transaction, sql: str, values: list[object], **sources: Unpack[_Sources]
+        ) -> AsyncIterator[str]:
             result = await run_query(tx, f"EXPLAIN ({'ANALYZE, ' * analyzes}FORMAT JSON) {sql}", values, **sources)
             return yield_plan(str(result.rows[-1][-1]))
 
@@ -113,7 +125,7 @@ class Query:
         )
         translation.views = views.selects
 
-        def generate() -> tuple[str, list[Any]]:
+        def generate() -> tuple[str, list[object]]:
             translation.params = _read_parameters(translation, params)
             return views.bind(format_rows(translation, self._translate(translation)))
 
@@ -162,7 +174,7 @@ def use_mirror(session: Session) -> Iterator[None]:
 
 
 async def _start_encoding(
-    column_count: int, tx: Transaction, sql: str, values: list[Any], **sources: Any
+    column_count: int, tx: Transaction, sql: str, values: list[object], **sources: Unpack[_Sources]
 ) -> AsyncIterator[RowBatch]:
     stream = await query_encoded(
         tx,

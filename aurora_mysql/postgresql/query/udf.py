@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
 
 import duckdb
 import pyarrow as pa
@@ -32,7 +31,7 @@ def bootstrap(connection: duckdb.DuckDBPyConnection) -> None:
     connection.create_function(CALL_FUNCTION, _call_mirror, parameters, "BLOB", type="arrow", null_handling="special")
 
 
-def _call_mirror(translation_ids: Any, call_numbers: Any, inputs: Any) -> Any:
+def _call_mirror(translation_ids: pa.Array, call_numbers: pa.Array, inputs: pa.Array) -> pa.Array:
     if not len(inputs):
         return pa.array([], pa.binary())
     translation = RUNNING[translation_ids[0].as_py()]

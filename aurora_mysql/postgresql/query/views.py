@@ -6,7 +6,6 @@ import asyncio
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any
 
 from aurora_mysql.catalog.model import View
 from aurora_mysql.errors import StalePlanError
@@ -35,7 +34,7 @@ class BoundViews:
     """The queries of a statement's views for one execution, and the values of their parameters."""
 
     selects: dict[int, tuple[CompiledQuery, Sequence[int]]] = field(default_factory=dict)
-    values: list[Any] = field(default_factory=list)
+    values: list[object] = field(default_factory=list)
 
     def check_current(self, session: Session) -> None:
         """Raise StalePlanError if a table has gained values that MySQL compares differently. Call it after reading."""
@@ -43,7 +42,7 @@ class BoundViews:
         if any(flags.for_tables(select.tables) != select.irregular for select, _ in self.selects.values()):
             raise StalePlanError("the view's assumptions about table values no longer hold")
 
-    def bind(self, sql: str) -> tuple[str, list[Any]]:
+    def bind(self, sql: str) -> tuple[str, list[object]]:
         """Return a query that contains views with only the parameters that it uses, as DuckDB requires."""
         used: dict[int, int] = {}
         sql = _renumber(sql, lambda number: used.setdefault(number, len(used) + 1)) if self.values else sql

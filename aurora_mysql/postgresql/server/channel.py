@@ -7,7 +7,7 @@ import logging
 import socket
 import ssl
 from collections.abc import Callable
-from typing import Any, cast
+from typing import cast
 
 from aurora_mysql.core._native import TlsSession
 from aurora_mysql.engine.waits import Wait, Waiting
@@ -125,7 +125,7 @@ class Channel(asyncio.Protocol):
         """Return the unread data, or nothing if there is too much."""
         return bytes(self._input) if len(self._input) <= max_bytes else b""
 
-    def find_lendable_socket(self) -> tuple[Any, TlsSession | None] | None:
+    def find_lendable_socket(self) -> tuple[socket.socket, TlsSession | None] | None:
         """Return the socket and its TLS state, unless the connection has unsent data or needs Python."""
         transport, tls = self.transport, self.tls
         if self.is_closed or self._output or transport.is_closing() or transport.get_write_buffer_size():

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import uuid
-from typing import Any
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.postgresql import types
@@ -18,6 +17,7 @@ from aurora_mysql.postgresql.rows.storage import ColumnCodec
 from aurora_mysql.postgresql.statement import Session
 from aurora_mysql.sql.bound_tree.tree import Expr
 from aurora_mysql.sql.lower.rows.program import NeedsDuckDB
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
 _CLOCK_DEFAULT = re.compile(r"\(?(?:(curdate|current_date)|now|current_timestamp)(?:\(\d?\))?\)?", re.IGNORECASE)
@@ -72,7 +72,7 @@ def bind_default(binding: Binding, codec: ColumnCodec) -> Expr | None:
     return generate_uuid(binding).expr
 
 
-async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, count: int) -> list[Any]:
+async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, count: int) -> list[Value]:
     """Return `count` defaults of a column, which may be DEFAULT for the engine to compute.
 
     The engine would reserve ids in blocks, which leaves gaps, and would use the statement's time in UTC.
@@ -98,7 +98,7 @@ async def generate_defaults(session: Session, table: Table, codec: ColumnCodec, 
     is_string = attribute.type_oid in types.STRINGS and not attribute.domain_oid
     type_name = "text" if is_string else attribute.type_name
     sql = f"SELECT ({pin_clock(expression)})::{type_name} FROM pg_catalog.generate_series(1, $1)"
-    values: list[Any] = []
+    values: list[Value] = []
     for start in range(0, count, _BATCH_VALUES):
         response = await session.mirror.query(sql, [str(min(_BATCH_VALUES, count - start))], [types.INT4])
         values += [codec.parse(text) for (text,) in response.decode_rows()]

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Iterator, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Any
 
 from aurora_mysql.core._native import PostgresqlCommand, Rows
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -26,6 +25,7 @@ from aurora_mysql.postgresql.write.execution import check_write, run_write
 from aurora_mysql.postgresql.write.inserter import Inserter
 from aurora_mysql.postgresql.write.target import Target, is_default, refuse_generated
 from aurora_mysql.redo.record import Row
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.requests import DEFAULT
 
 _OVERRIDING_USER_VALUE = 1
@@ -96,13 +96,13 @@ class InsertPlan:
                 await asyncio.to_thread(spool.add_rows, Rows([(bytes(batch.data),)]))
         return spool
 
-    async def _compute_rows(self, session: Session, params: Parameters, inputs: Sequence[Row]) -> list[list[Any]]:
+    async def _compute_rows(self, session: Session, params: Parameters, inputs: Sequence[Row]) -> list[list[Value]]:
         texts = [text for row in await self._values.evaluate(session, params, inputs) for text in row]
         rows = map(partial(self._fill_row, iter(texts)), self._masks * len(inputs))
         is_large = sum(map(len, filter(None, texts))) + len(texts) > MAX_INLINE_CHARS
         return await asyncio.to_thread(list, rows) if is_large else list(rows)
 
-    def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Any]:
+    def _fill_row(self, texts: Iterator[str | None], mask: list[bool]) -> list[Value]:
         return [codec.parse(next(texts)) if mask[at] else DEFAULT for at, codec in enumerate(self._codecs)]
 
 

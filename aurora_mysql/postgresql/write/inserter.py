@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.engine.transaction.locking import lock_table
 from aurora_mysql.engine.transaction.transaction import Transaction
@@ -53,7 +52,7 @@ class Inserter(RowInserter):
     def affected(self) -> int:
         return self.counts.affected + self._updated_count
 
-    async def add_columns(self, columns: Sequence[Sequence[Any]], count: int) -> None:
+    async def add_columns(self, columns: Sequence[Sequence[Value]], count: int) -> None:
         """Insert `count` rows, given as one sequence for each column."""
         await lock_table(self.tx, self._target.table, "IX")
         for start in range(0, count, BATCH_ROWS):
@@ -65,7 +64,7 @@ class Inserter(RowInserter):
             await self._insert(list(zip(*batch, strict=True)) or [()] * size)
             check_postponed_size(self.ctx)
 
-    async def add_rows(self, rows: Sequence[Sequence[Any]]) -> None:
+    async def add_rows(self, rows: Sequence[Sequence[Value]]) -> None:
         """Insert rows, whose values may be DEFAULT."""
         if len(rows) == 1 and not self._target.generating_codecs:
             await self._insert(rows)
@@ -82,7 +81,7 @@ class Inserter(RowInserter):
                 await self.run("require_parents", batch)
                 check_postponed_size(self.ctx)
 
-    async def _generate_defaults(self, codec: ColumnCodec, values: list[Any]) -> None:
+    async def _generate_defaults(self, codec: ColumnCodec, values: list[Value]) -> None:
         if places := [at for at, value in enumerate(values) if value is DEFAULT]:
             defaults = await generate_defaults(self._session, self._target.table, codec, len(places))
             for at, default in zip(places, defaults, strict=True):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.catalog.duckdb_schema import needs_collation_key
 from aurora_mysql.catalog.model import FUNCTIONAL_PREFIX, Index, Table
@@ -17,6 +16,7 @@ from aurora_mysql.redo.record import Row
 from aurora_mysql.sql.access.privileges import check_required
 from aurora_mysql.sql.context.required_privileges import RequiredPrivileges
 from aurora_mysql.sql.context.session import SessionContext
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.statements.row_writer.cascaded_rows import CascadeViolation
 from aurora_mysql.sql.statements.row_writer.foreign_keys import ForeignKeyError
 
@@ -102,7 +102,7 @@ def _build_error(sqlstate: str, message: str, table: Table, **fields: str) -> Pg
 
 
 def _format_key(
-    ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Any]
+    ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Value]
 ) -> str:
     is_functional = any(name.startswith(FUNCTIONAL_PREFIX) for name in names)
     texts = [] if is_functional else _format_values(ctx, schema, table, names, values)
@@ -110,7 +110,7 @@ def _format_key(
 
 
 def _format_values(
-    ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Any]
+    ctx: SessionContext, schema: MirrorSchema, table: Table, names: Sequence[str], values: Sequence[Value]
 ) -> list[str]:
     """Return the texts of the named columns' values, or none if the account may not read them all."""
     needs = RequiredPrivileges()
@@ -119,7 +119,7 @@ def _format_values(
     relations = [relation for relation in schema.relations.values() if relation.source is table]
     attributes = {attribute.position: attribute for relation in relations for attribute in relation.attributes.values()}
 
-    def format_value(name: str, value: Any) -> str:
+    def format_value(name: str, value: Value) -> str:
         at = table.position[name.lower()]
         text = ColumnCodec(table.columns[at], attributes[at]).format(value) if at in attributes else to_text(value)
         return "null" if text is None else text

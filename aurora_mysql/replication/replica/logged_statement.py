@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Any
 
 from aurora_mysql.binlog.charsets import COLLATIONS_BY_ID, find_charset, get_codec
 from aurora_mysql.binlog.events import Query
@@ -24,6 +23,7 @@ from aurora_mysql.sql.parse.mode_rewrite import is_parsed_in_mode, split_in_mode
 from aurora_mysql.sql.parse.tokens.lexer import Token, TokenCursor
 from aurora_mysql.sql.parse.tokens.sql_mode import SqlMode
 from aurora_mysql.sql.parse.tokens.statement import Statement
+from aurora_mysql.sql.result import Value
 from aurora_mysql.sql.udf.temporal import zone
 
 #: This is the default for utf8mb4 on the servers that don't log theirs: MariaDB, and MySQL before 8.0.
@@ -32,7 +32,7 @@ _UTF8MB4_GENERAL_CI = 45
 _Edit = tuple[int, int, str]
 
 
-def build_variables(event: Query) -> dict[str, Any]:
+def build_variables(event: Query) -> dict[str, Value]:
     """Return the variables of the source's session. Raises 1273 or 1298 for a value that is unknown here."""
     settings = event.settings
     client, connection, server = map(_find_collation, settings.collation_ids or (_UTF8MB4_GENERAL_CI,) * 3)

@@ -73,7 +73,7 @@ def _define_table(table_id: int) -> Table:
     return Table(table_id, *STATE_TABLE_KEY, columns, (Index("PRIMARY", (IndexPart("name"),), unique=True),))
 
 
-def _encode(name: str, value: Any) -> Row:
+def _encode(name: str, value: object) -> Row:
     return name.encode(), json.dumps(value, default=asdict).encode()
 
 

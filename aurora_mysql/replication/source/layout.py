@@ -107,7 +107,7 @@ def format_gtids(cluster_id: str, next_gtid: int) -> str:
     return f"{cluster_id}:1" if next_gtid == 2 else f"{cluster_id}:1-{next_gtid - 1}"
 
 
-def pack_state_row(key: int, value: tuple[Any, ...]) -> Row:
+def pack_state_row(key: int, value: tuple[object, ...]) -> Row:
     return key, msgpack.packb((_FORMAT, value))
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import datetime as dt
 import time
 from collections.abc import Sequence
-from typing import Any
 
 from aurora_mysql.catalog.accounts import User
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, REBUILD_PREFIX, CatalogDelta
@@ -69,7 +68,7 @@ def describe_schema_change(
     return Annotation(ctx.origin_server_id, encoded, has_rows and words[:2] == ["CREATE", "TABLE"], settings)
 
 
-def _capture_settings(ctx: SessionContext, began: dt.datetime | None) -> dict[str, Any]:
+def _capture_settings(ctx: SessionContext, began: dt.datetime | None) -> dict[str, object]:
     began_s = time.time() if began is None else began.timestamp()
     return {
         **{name: ctx.get_variable(name) for name in _LOGGED_VARIABLES},

@@ -126,7 +126,7 @@ def _build_encoder(table: Table, full_metadata: bool) -> RowEncoder:
     return build_row_encoder(table, _ROWS_FLAGS, unique, full_metadata=full_metadata)
 
 
-def _list_parts(change: TableChange) -> tuple[Any, Any, Any, bytes | None]:
+def _list_parts(change: TableChange) -> tuple[object, object, object, bytes | None]:
     if change.before is None:
         raise CorruptRecordError(f"a change of table {change.table_id} lacks the rows that it replaced")
     return change.upserts, change.before.upserts, change.before.deletes, change.transactions

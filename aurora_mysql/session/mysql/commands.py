@@ -6,7 +6,6 @@ import asyncio
 import re
 import time
 from collections.abc import Callable, Coroutine
-from typing import Any
 
 from aurora_mysql.binlog.commands import COM_REGISTER_SLAVE
 from aurora_mysql.engine.waits import Wait
@@ -183,7 +182,7 @@ class CommandHandler:
         ctx.wait = Wait.PLANNING
         self.client.runner.start(work())
 
-    async def _await_and_send(self, work: Coroutine[Any, Any, Result]) -> None:
+    async def _await_and_send(self, work: Coroutine[object, None, Result]) -> None:
         """Await and send the result of a single-statement command."""
         result = await work
         if not self.responses.try_send(result):

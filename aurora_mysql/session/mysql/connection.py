@@ -7,7 +7,7 @@ import logging
 import sys
 import time
 from collections.abc import Callable, Coroutine
-from typing import Any, Protocol, cast
+from typing import Protocol, cast
 
 from aurora_mysql import MYSQL_VERSION
 from aurora_mysql.core._native import Session
@@ -267,7 +267,7 @@ class Connection(PacketChannel):
         elif self.phase != Phase.COMMAND or (handler is not None and handler.client.ctx.killed):
             self.close()  # a failed login or a killed session
 
-    def try_transfer(self, command: bytes | None) -> Coroutine[Any, Any, None] | None:
+    def try_transfer(self, command: bytes | None) -> Coroutine[object, None, None] | None:
         """End the session here and return a coroutine that resumes it in another instance and relays its traffic.
 
         `command` is a received command that has not started. Return None, changing nothing, if the session cannot move.

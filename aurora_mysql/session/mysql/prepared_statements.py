@@ -32,8 +32,8 @@ _NULLS_OFFSET = 10
 _INTERRUPTIONS = (1317, 3024)
 
 
-#: The last id, and each statement's [id, text, parameter types]. It has no tuples, because a transfer can't pack them.
-ExportedStatements = list[int | list[list[int | str | list[int] | None]]]
+#: The last id, and each statement's id, text and parameter types.
+ExportedStatements = tuple[int, list[tuple[int, str, Sequence[int] | None]]]
 
 
 def _try_read_many(payload: bytes, statement: Statement) -> tuple[list[Value], Sequence[int]] | None:
@@ -81,13 +81,7 @@ class PreparedStatements:
             for _, statement in entries
         ):
             return None
-        return [
-            self._last_id,
-            [
-                [statement_id, statement.sql, None if statement.types is None else list(statement.types)]
-                for statement_id, statement in entries
-            ],
-        ]
+        return self._last_id, [(statement_id, statement.sql, statement.types) for statement_id, statement in entries]
 
     @property
     def sources(self) -> dict[int, StatementSource]:

@@ -10,7 +10,7 @@ import hashlib
 import hmac
 import logging
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NotRequired, TypedDict
 
 import msgpack
 
@@ -19,6 +19,7 @@ from aurora_mysql.redo.values import pack_value, unpack_value
 from aurora_mysql.session.mysql.channel import Channel
 from aurora_mysql.session.mysql.client import Client
 from aurora_mysql.session.mysql.commands import CommandHandler
+from aurora_mysql.session.mysql.prepared_statements import ExportedStatements
 from aurora_mysql.session.mysql.protocol import server_packets
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.sql.access.server_modes import check_online
@@ -38,6 +39,25 @@ _FIELDS = (
 )
 
 
+class TransferredSession(TypedDict):
+    """A session as it is sent. Tuples travel as arrays, and earlier releases omit the optional keys."""
+
+    #: The attributes in `_FIELDS`, and the text of each statement of PREPARE under "prepared_sql".
+    context: dict[str, Any]
+    #: The collations of the user variables that have one.
+    collations: NotRequired[dict[str, str]]
+    id: int
+    #: The user and the host.
+    account: tuple[str, str]
+    #: The active roles, and the mandatory ones.
+    roles: list[list[tuple[str, str]]]
+    #: The address, the capabilities, the collation id, and whether the password has expired.
+    client: tuple[str, int, int, bool]
+    statements: ExportedStatements
+    #: Each statement's id or name, and the database and sql_mode in which it was prepared.
+    origins: NotRequired[list[tuple[int | str, str, str]]]
+
+
 def build_resume_request(token: str, scramble: bytes, digest: bytes) -> bytes:
     """Return a request that proves knowledge of the cluster token for one session digest on one connection. A process
     that has taken over the port learns nothing that would let it inject another session."""
@@ -49,7 +69,7 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
     ctx, statements = handler.client.ctx, handler.statements.export_state()
     if ctx.transaction is not None or ctx.temporary or ctx.table_locks or ctx.named_locks or statements is None:
         return None
-    document = {
+    document: TransferredSession = {
         "context": {
             **{name: getattr(ctx, name) for name in _FIELDS},
             "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
@@ -59,26 +79,32 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
             name: one.collation for name, one in ctx.user_variables.items() if isinstance(one, CollatedText)
         },
         "id": ctx.connection_id,
-        "account": [ctx.user.user, ctx.user.host],
-        "roles": [[list(role) for role in roles] for roles in (ctx.roles, ctx.mandatory_roles)],
-        "client": [
+        "account": (ctx.user.user, ctx.user.host),
+        "roles": [list(ctx.roles), list(ctx.mandatory_roles)],
+        "client": (
             handler.client.connection.peer_host,
             handler.client.capabilities,
             handler.client.collation_id,
             handler.client.password_expired,
-        ],
+        ),
         "statements": statements,
         "origins": [
-            [key, source.database, source.sql_mode]
+            (key, source.database, source.sql_mode)
             for key, source in (*handler.statements.sources.items(), *ctx.prepared_sql.items())
         ],
     }
+    fields = {key: _replace_tuples(value) for key, value in document.items()}
     try:
-        data: bytes = msgpack.packb(document, default=pack_value, strict_types=True, unicode_errors="surrogateescape")
+        data: bytes = msgpack.packb(fields, default=pack_value, strict_types=True, unicode_errors="surrogateescape")
     except (TypeError, OverflowError, UnicodeError):
         log.info("connection %d has a variable that cannot be transferred", ctx.connection_id)
         return None
     return data if len(data) < MAX_FRAME else None
+
+
+def _replace_tuples(value: object) -> object:
+    """Return nested tuples as lists, because strict packing takes a tuple for a value of an unknown type."""
+    return [_replace_tuples(item) for item in value] if isinstance(value, list | tuple) else value
 
 
 async def resume(connection: Channel, payload: bytes, logged_in: Callable[[CommandHandler], None]) -> None:
@@ -95,7 +121,7 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     data = await connection.receive()
     if is_verified and hashlib.sha256(data).digest() != digest:
         raise mysql_error(1043)
-    session = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
+    session: TransferredSession = msgpack.unpackb(data, ext_hook=unpack_value, unicode_errors="surrogateescape")
     ctx = _restore_context(connection, session)
     for name, collation in session.get("collations", {}).items():
         ctx.user_variables[name] = add_collation(ctx.user_variables[name], collation)
@@ -116,10 +142,10 @@ async def resume(connection: Channel, payload: bytes, logged_in: Callable[[Comma
     connection.start_compression()
 
 
-async def _restore_statements(handler: CommandHandler, session: dict[str, Any]) -> None:
+async def _restore_statements(handler: CommandHandler, session: TransferredSession) -> None:
     """Prepare the statements again, in the session's database and sql_mode if the sender didn't keep their own."""
     ctx = handler.client.ctx
-    origins = {key: origin for key, *origin in session.get("origins", ())}
+    origins = {key: (database, sql_mode) for key, database, sql_mode in session.get("origins", ())}
 
     def make_source(key: int | str, sql: str) -> StatementSource:
         return StatementSource(sql, *origins[key]) if key in origins else ctx.make_source(sql)
@@ -135,7 +161,7 @@ async def _restore_statements(handler: CommandHandler, session: dict[str, Any]) 
     handler.statements.set_last_id(last_id)
 
 
-def _restore_context(connection: Channel, session: dict[str, Any]) -> SessionContext:
+def _restore_context(connection: Channel, session: TransferredSession) -> SessionContext:
     server = connection.server
     name, host = session["account"]
     user = server.services.engine.catalog.users.get((name, host))

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 import logging
-from typing import Any, Protocol, cast
+import socket
+from typing import Protocol, cast
 
 from aurora_mysql.core._native import SharedState, StateCopy
 from aurora_mysql.errors import MySQLError
@@ -59,7 +60,7 @@ class Link(asyncio.Protocol):
         self._is_sent = False
         self.has_started = self.has_answered = self.has_heard = self._is_reading_client = False
         self.closed_by: int | None = None
-        header = {
+        header: protocol.LinkHeader = {
             "token": self._client.settings.cluster_token,
             "to": "writer" if to_writer else "reader",
             "link": protocol.VERSION,
@@ -103,7 +104,7 @@ class Link(asyncio.Protocol):
         Raises:
             MySQLError: the instance refused the session.
         """
-        body = [self.copy.catch_up(), self._front.state.counters, is_forwarded]
+        body = protocol.Opening(self.copy.catch_up(), self._front.state.counters, is_forwarded)
         return await self._exchange(encode_message(protocol.OPEN, body))
 
     async def run(self, payload: bytes, options: int, read_only_isolation: str | None = None) -> int:
@@ -130,18 +131,18 @@ class Link(asyncio.Protocol):
             finally:
                 self._reply = None
             if kind == protocol.READ:
-                await self._pass_input(*decode_message(body), may_start_tls=is_login)
+                await self._pass_input(protocol.InputRequest(*decode_message(body)), may_start_tls=is_login)
                 is_login = False
                 continue
             if kind == protocol.REFUSED:
-                raise MySQLError(*decode_message(body))
+                raise MySQLError(*protocol.Refusal(*decode_message(body)))
             return kind
         return self.closed_by
 
-    async def _pass_input(self, sequence: int, is_file: bool, *, may_start_tls: bool) -> None:
+    async def _pass_input(self, request: protocol.InputRequest, *, may_start_tls: bool) -> None:
         """Pass the client's next packet, or its whole file, to the instance. Raises ConnectionError."""
         client = self._client
-        client.sequence, self._is_reading_client = sequence, True
+        client.sequence, self._is_reading_client = request.sequence, True
         try:
             while self.closed_by is None:
                 sequence = client.sequence
@@ -153,7 +154,7 @@ class Link(asyncio.Protocol):
                 if may_start_tls:
                     client.client_capabilities = int.from_bytes(payload[:4], "little")
                 self._write(encode_frame(protocol.INPUT, frames(payload, sequence)[0]))
-                if not (is_file and payload):
+                if not (request.is_file and payload):
                     return
                 if self._writable is not None:
                     await self._writable
@@ -227,7 +228,7 @@ class Link(asyncio.Protocol):
 
     # -- lending the socket to a relay thread ---------------------------------------------------------------------
 
-    def find_lendable(self) -> tuple[Any, StateCopy] | None:
+    def find_lendable(self) -> tuple[socket.socket, StateCopy] | None:
         """Return the socket and the copy, unless the link has buffered data."""
         transport = self._transport
         if transport is None or transport.is_closing() or transport.get_write_buffer_size():

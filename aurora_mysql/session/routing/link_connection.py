@@ -8,7 +8,7 @@ import math
 import secrets
 import time
 from collections.abc import Callable, Coroutine
-from typing import Any, TypeVar, cast
+from typing import TypeVar, cast
 
 from aurora_mysql.core._native import Session
 from aurora_mysql.core.types import Departure, LinkOptions
@@ -302,7 +302,7 @@ class LinkConnection(Connection):
             return math.inf
         return float(self._services.variables.global_value("aurora_fwd_writer_idle_timeout"))
 
-    def try_transfer(self, command: bytes | None) -> Coroutine[Any, Any, None] | None:
+    def try_transfer(self, command: bytes | None) -> Coroutine[object, None, None] | None:
         """Decline, because the front opens the session again wherever it is needed."""
         return None
 

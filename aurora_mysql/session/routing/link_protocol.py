@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypedDict
 
 import msgpack
 
@@ -20,13 +20,13 @@ VERSION: Final = 1
 # Frames from the front.
 #: Greet the client and log it in.
 LOGIN: Final = 1
-#: Open a copy of a session that has logged in elsewhere. The body is [state, counters, is forwarded].
+#: Open a copy of a session that has logged in elsewhere. The body is an :class:`Opening`.
 OPEN: Final = 2
 #: Run a :class:`Request`.
 COMMAND: Final = 3
 #: MySQL packets from the client, in answer to READ.
 INPUT: Final = 4
-#: The client has switched to TLS. The body is [version, cipher].
+#: The client has switched to TLS. The body is :data:`TlsDetails`.
 SECURE: Final = 5
 #: Show this text in the process list, because the session is running it on a reader. An empty body ends that.
 ACTIVITY: Final = 6
@@ -40,7 +40,7 @@ INTERRUPT: Final = 8
 DATA: Final = 16
 #: LOGIN, OPEN or COMMAND is complete. The body is a :class:`Report`.
 DONE: Final = 17
-#: Send the client's next packet, or all packets of its file. The body is [sequence number, is a file].
+#: Send the client's next packet, or all packets of its file. The body is an :class:`InputRequest`.
 READ: Final = 18
 #: The command is about to run. See :data:`CONFIRM_START`.
 STARTED: Final = 19
@@ -48,7 +48,7 @@ STARTED: Final = 19
 NEEDS_WRITER: Final = 20
 #: The command did not run, because this reader is behind.
 LAGGING: Final = 21
-#: OPEN failed. The body is [error number, SQLSTATE, message].
+#: OPEN failed. The body is a :class:`Refusal`.
 REFUSED: Final = 22
 #: The instance is closing the link, and has run no command since its last DONE.
 GOODBYE: Final = 23
@@ -83,8 +83,47 @@ CONTINUES_READ_ONLY: Final = 32
 Changes = dict[str, bytes | None]
 #: ROW_COUNT(), FOUND_ROWS() and LAST_INSERT_ID(), which change too often to be part of `Changes`.
 Counters = tuple[int, int, int]
+#: The TLS version and cipher of the client's connection.
+TlsDetails = tuple[str, str]
 
 HEADER: Final = struct.Struct("<IB")
+
+
+class LinkHeader(TypedDict):
+    """The JSON line that begins a link.
+
+    `to` is "writer" or "reader", `link` is :data:`VERSION`, `client` is the client's address, and `own` says whether
+    that is an address of the cluster.
+    """
+
+    token: str
+    to: str
+    link: int
+    machine: str
+    instance: str
+    client: str
+    own: bool
+
+
+class Opening(NamedTuple):
+    """The whole state of a session. It `is_forwarded` if the front is a reader."""
+
+    state: Changes | None
+    counters: Counters
+    is_forwarded: bool
+
+
+class InputRequest(NamedTuple):
+    """The sequence number of the client's next packet, and whether that packet begins a file."""
+
+    sequence: int
+    is_file: bool
+
+
+class Refusal(NamedTuple):
+    errno: int
+    sqlstate: str
+    message: str
 
 
 class Request(NamedTuple):
@@ -118,7 +157,7 @@ def encode_frame(kind: int, body: bytes = b"") -> bytes:
     return HEADER.pack(len(body), kind) + body
 
 
-def encode_message(kind: int, value: Any) -> bytes:
+def encode_message(kind: int, value: Opening | Report | InputRequest | Refusal | TlsDetails) -> bytes:
     """Encode a frame whose body is `value` in msgpack."""
     return encode_frame(kind, msgpack.packb(value, unicode_errors="surrogateescape", buf_size=1024))
 

@@ -13,7 +13,7 @@ import hmac
 import logging
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, NamedTuple
 
 import duckdb
 
@@ -24,6 +24,7 @@ from aurora_mysql.engine.transaction.queries import EncodedStream, query_encoded
 from aurora_mysql.engine.waits import Wait, Waiting
 from aurora_mysql.errors import MySQLError, StalePlanError, StorageError, mysql_error
 from aurora_mysql.redo.frames import encode_frame, read_frame
+from aurora_mysql.session.routing.link_protocol import Refusal
 from aurora_mysql.sql.context.read_offload import ReadRequest
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.result import EncodedRows, choose_batch_rows, make_batch_encoder
@@ -47,6 +48,28 @@ _ERRORS: Mapping[str, type[duckdb.Error]] = {
     kind.__name__: kind
     for kind in (duckdb.OutOfRangeException, duckdb.ConversionException, duckdb.OutOfMemoryException)
 }
+
+
+class _Rows(NamedTuple):
+    """The body of ROWS: the fields of `EncodedRows`."""
+
+    bounds: bytes
+    data: bytes | bytearray
+
+
+class _Warning(NamedTuple):
+    """The body of DONE is a list of these."""
+
+    level: str
+    errno: int
+    text: str
+
+
+class _DuckDbError(NamedTuple):
+    """The body of DUCKDB_ERROR. That of ERROR is a `Refusal`."""
+
+    class_name: str
+    message: str
 
 
 class ReadServer(ConnectionServer):
@@ -81,9 +104,9 @@ class ReadServer(ConnectionServer):
 
     async def _run_request(self, request: ReadRequest, ctx: SessionContext, writer: asyncio.StreamWriter) -> None:
         engine = self._engine
-        warnings: list[list[Any]] = []
+        warnings: list[_Warning] = []
         diagnostics = Diagnostics(
-            lambda level, errno, text: warnings.append([level, errno, text]),
+            lambda level, errno, text: warnings.append(_Warning(level, errno, text)),
             zone=lambda: parse_time_zone(request.time_zone),
         )
         params = [diagnostics.token if n in request.tokens else p for n, p in enumerate(request.params)]
@@ -115,7 +138,7 @@ class ReadServer(ConnectionServer):
             try:
                 batches = _single_batch(stream) if stream.is_complete else aiter(stream)
                 async for rows in batches:
-                    writer.write(encode_frame(ROWS, [rows.bounds, rows.data]))
+                    writer.write(encode_frame(ROWS, _Rows(rows.bounds, rows.data)))
                     await writer.drain()
             finally:
                 await stream.aclose()
@@ -123,9 +146,9 @@ class ReadServer(ConnectionServer):
         except StalePlanError:
             writer.write(encode_frame(NOT_NOW, None))
         except MySQLError as error:
-            writer.write(encode_frame(ERROR, [error.errno, error.sqlstate, error.message]))
+            writer.write(encode_frame(ERROR, Refusal(error.errno, error.sqlstate, error.message)))
         except duckdb.Error as error:
-            writer.write(encode_frame(DUCKDB_ERROR, [type(error).__name__, str(error)]))
+            writer.write(encode_frame(DUCKDB_ERROR, _DuckDbError(type(error).__name__, str(error))))
         finally:
             await tx.rollback()
 
@@ -247,7 +270,7 @@ class _RemoteQuery:
             raise mysql_error(1317)
         kind, body = await read_frame(reader, limit_bytes=_MAX_FRAME_BYTES)
         if kind == ROWS:
-            bounds, data = body
+            bounds, data = _Rows(*body)
             return kind, EncodedRows(bytearray(data), bounds)
         if kind == DONE:
             for level, errno, text in body:
@@ -256,7 +279,8 @@ class _RemoteQuery:
         if kind == ERROR:
             raise MySQLError(*body)
         if kind == DUCKDB_ERROR:
-            raise _ERRORS.get(body[0], duckdb.Error)(body[1])
+            error = _DuckDbError(*body)
+            raise _ERRORS.get(error.class_name, duckdb.Error)(error.message)
         return None
 
 

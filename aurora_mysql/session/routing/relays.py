@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
+import socket
 from collections.abc import Iterator
-from typing import Any, Protocol
+from typing import Protocol
 
 from aurora_mysql.core._native import Relay, StateCopy, TlsSession
 from aurora_mysql.core.types import RelayDeparture, RelayOptions
@@ -38,9 +39,9 @@ class Relays:
     def lend(
         self,
         session: Relayed,
-        client: tuple[Any, TlsSession | None],
-        writer: tuple[Any, StateCopy],
-        reader: tuple[Any, StateCopy] | None,
+        client: tuple[socket.socket, TlsSession | None],
+        writer: tuple[socket.socket, StateCopy],
+        reader: tuple[socket.socket, StateCopy] | None,
         options: RelayOptions,
     ) -> int:
         """Have a thread serve the sockets, and return the number for :meth:`take_back`. Raises OSError."""

@@ -6,7 +6,7 @@ import asyncio
 import logging
 import math
 from collections.abc import Coroutine
-from typing import Any, Protocol, cast
+from typing import Protocol, cast
 
 from aurora_mysql.core._native import SharedState, is_worth_reader
 from aurora_mysql.core.types import RelayDeparture, RelayOptions
@@ -162,12 +162,12 @@ class RoutedSession(PacketChannel):
         else:
             self._start(self._route(payload))
 
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+    def _start(self, work: Coroutine[object, None, None]) -> None:
         self.busy = self._is_eager = True
         self._task = run_eagerly(self.loop, self._run(work))
         self._is_eager = False
 
-    async def _run(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run(self, work: Coroutine[object, None, None]) -> None:
         try:
             await work
         except MySQLError as error:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import operator
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum, auto
+from typing import Any, Final, TypeVar
 
 import msgpack
 
@@ -17,7 +18,7 @@ from aurora_mysql.session.routing.link_protocol import Changes, Counters
 from aurora_mysql.session.routing.shared_state import IDENTITY, LIMITS, ORIGIN, PREPARED_SQL, STATEMENT
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext, Warning_
-from aurora_mysql.sql.result import CollatedText, add_collation
+from aurora_mysql.sql.result import CollatedText, Value, add_collation
 
 _SETTINGS: Final = "settings"
 _WARNINGS: Final = "warnings"
@@ -37,7 +38,15 @@ _SETTING_FIELDS = (
 _get_settings = operator.attrgetter(*_SETTING_FIELDS)
 #: The msgpack extension for an integer of more than 64 bits.
 _BIG_INTEGER = 64
-_MISSING: Final = object()
+_T = TypeVar("_T")
+
+
+class _Missing(Enum):
+    MISSING = auto()
+
+
+#: Stands for an entry that was removed.
+_MISSING: Final = _Missing.MISSING
 
 
 class StateTracker:
@@ -49,15 +58,15 @@ class StateTracker:
     def __init__(self, handler: CommandHandler) -> None:
         self._handler = handler
         self._ctx: SessionContext | None = None
-        self._settings: tuple[Any, ...] = ()
+        self._settings: tuple[object, ...] = ()
         self._warnings: list[Warning_] = []
-        self._user_variables: dict[str, Any] = {}
+        self._user_variables: dict[str, Value] = {}
         #: The user variables for which the shared state may have a collation.
         self._collated: set[str] = set()
         self._prepared_sql: dict[str, StatementSource] = {}
         self._last_statement_id = 0
         #: The source and parameter types of every prepared statement, including those that are not prepared here.
-        self._statements: dict[int, tuple[StatementSource, Any]] = {}
+        self._statements: dict[int, tuple[StatementSource, Sequence[int] | None]] = {}
         #: The keys of origins that an older router has kept after it closed their statements.
         self._unused_origins: list[str] = []
 
@@ -183,7 +192,9 @@ class StateTracker:
         """Return a statement's source. An older instance sends no origin, so the session's stands in for it."""
         return self._handler.client.ctx.make_source(sql) if origin is None else StatementSource(sql, *_unpack(origin))
 
-    def _apply_statement(self, statement_id: int, entry: tuple[str, Any] | None, origin: bytes | None) -> None:
+    def _apply_statement(
+        self, statement_id: int, entry: tuple[str, Sequence[int] | None] | None, origin: bytes | None
+    ) -> None:
         statements = self._handler.statements
         if entry is None:
             self._statements.pop(statement_id, None)
@@ -246,7 +257,7 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
     return CommandHandler(Client(connection, ctx, fields["capabilities"], fields["collation_id"]))
 
 
-def _describe_identity(handler: CommandHandler) -> dict[str, Any]:
+def _describe_identity(handler: CommandHandler) -> dict[str, object]:
     ctx = handler.client.ctx
     return {
         "id": ctx.connection_id,
@@ -257,7 +268,7 @@ def _describe_identity(handler: CommandHandler) -> dict[str, Any]:
     }
 
 
-def _find_changes(current: Mapping[str, Any], known: dict[str, Any]) -> Iterator[tuple[str, Any]]:
+def _find_changes(current: Mapping[str, _T], known: dict[str, _T]) -> Iterator[tuple[str, _T | _Missing]]:
     """Yield the entries of `current` that differ from `known`, with `_MISSING` for removed ones, and update `known`."""
     for name, value in current.items():
         if known.get(name, _MISSING) is not value:  # 1 and 1.0 are equal, but they are different values
@@ -269,7 +280,7 @@ def _find_changes(current: Mapping[str, Any], known: dict[str, Any]) -> Iterator
             yield name, _MISSING
 
 
-def _assign(name: str, value: Any, *mappings: dict[str, Any]) -> None:
+def _assign(name: str, value: _T | _Missing, *mappings: dict[str, _T]) -> None:
     for mapping in mappings:
         if value is _MISSING:
             mapping.pop(name, None)
@@ -281,12 +292,12 @@ def _pack_origin(source: StatementSource) -> bytes:
     return _pack((source.database, source.sql_mode))
 
 
-def _pack(value: Any) -> bytes:
+def _pack(value: object) -> bytes:
     data: bytes = msgpack.packb(value, default=_pack_extension, unicode_errors="surrogateescape", buf_size=1024)
     return data
 
 
-def _pack_extension(value: Any) -> Any:
+def _pack_extension(value: object) -> object:
     if isinstance(value, int):
         return msgpack.ExtType(_BIG_INTEGER, str(value).encode())
     return sorted(value) if isinstance(value, frozenset) else pack_value(value)
@@ -296,5 +307,5 @@ def _unpack(data: bytes) -> Any:
     return msgpack.unpackb(data, use_list=False, ext_hook=_unpack_extension, unicode_errors="surrogateescape")
 
 
-def _unpack_extension(code: int, data: bytes) -> Any:
+def _unpack_extension(code: int, data: bytes) -> object:
     return int(data) if code == _BIG_INTEGER else unpack_value(code, data)

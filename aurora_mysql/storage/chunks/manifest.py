@@ -6,7 +6,7 @@ import json
 import logging
 from collections.abc import Sequence
 from dataclasses import dataclass, field, fields
-from typing import Any
+from typing import NotRequired, TypedDict
 from zlib import crc32
 
 from aurora_mysql.errors import CorruptRecordError, VolumeFormatError
@@ -17,6 +17,16 @@ log = logging.getLogger(__name__)
 FORMAT_VERSION = 4
 #: Manifests without index chunks are still written with these versions.
 _PLAIN_FORMAT_VERSION, _ENCRYPTED_FORMAT_VERSION = 2, 3
+
+
+class _Envelope(TypedDict):
+    """The stored JSON. `crc32` covers `body`, which is JSON too."""
+
+    format_version: int
+    crc32: int
+    body: str
+    proved: NotRequired[bool]
+    checked: NotRequired[bool]
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +113,7 @@ def decode_manifest(data: bytes, source: str, read_index: ReadIndex = refuse_rea
         CorruptRecordError: it is damaged.
     """
     try:
-        document: dict[str, Any] = json.loads(data)
+        document: _Envelope = json.loads(data)
         if document["format_version"] > FORMAT_VERSION:
             raise VolumeFormatError(
                 f"{source} has manifest format {document['format_version']}, this version reads {FORMAT_VERSION}"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import Any
 from zlib import crc32
 
 from aurora_mysql.encryption.redo_cipher import OVERHEAD_BYTES
@@ -36,7 +35,7 @@ class Batch:
         records: tuple[tuple[bytes, bool], ...],
         vdl: int,
         encrypt: EncryptRecord | None = None,
-        lock: AbstractContextManager[Any] | None = None,
+        lock: AbstractContextManager[object] | None = None,
     ) -> None:
         self.epoch, self.first_lsn, self.vdl = epoch, first_lsn, vdl
         self.last_lsn = first_lsn + len(records) - 1

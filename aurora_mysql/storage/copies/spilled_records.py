@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, final, overload
+from typing import final, overload
 
 from aurora_mysql.encryption.redo_cipher import OVERHEAD_BYTES
 from aurora_mysql.errors import FencedError
@@ -43,7 +43,7 @@ class SpilledCommit:
     """Encodes the batches of one queued commit on the threads of the copies."""
 
     def __init__(
-        self, parts: SpilledRecords, first_lsn: int, encrypt: EncryptRecord | None, lock: AbstractContextManager[Any]
+        self, parts: SpilledRecords, first_lsn: int, encrypt: EncryptRecord | None, lock: AbstractContextManager[object]
     ) -> None:
         self.parts, self.first_lsn, self.last_lsn = parts, first_lsn, first_lsn + len(parts) - 1
         self.encrypt, self._lock = encrypt, lock

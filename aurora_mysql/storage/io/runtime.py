@@ -8,7 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Generic, Protocol, TypeVar
 
 from aurora_mysql.util.threads import start_thread
 
@@ -42,7 +42,7 @@ class WakeupEvent(Protocol):
 class Runtime(Protocol):
     """All sources of nondeterminism other than disks."""
 
-    def lock(self) -> AbstractContextManager[Any]:
+    def lock(self) -> AbstractContextManager[object]:
         """Return a new reentrant lock."""
         ...
 
@@ -112,7 +112,7 @@ class _QueueWakeupEvent:
 class ThreadRuntime:
     """The runtime with real threads and the real clock."""
 
-    def lock(self) -> AbstractContextManager[Any]:
+    def lock(self) -> AbstractContextManager[object]:
         return threading.RLock()
 
     def signal(self) -> Signal:

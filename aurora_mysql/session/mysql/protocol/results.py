@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from functools import partial
-from typing import Any
 
 import numpy as np
 
@@ -16,7 +15,7 @@ from aurora_mysql.session.mysql.protocol.charsets import codec_of
 from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.session.mysql.protocol.text_encoding import convert_value
 from aurora_mysql.session.mysql.protocol.wire import frame, frames, lenenc_int
-from aurora_mysql.sql.result import EncodedRows, ResultColumn
+from aurora_mysql.sql.result import EncodedRows, ResultColumn, Value
 
 #: Data that can be written to a socket.
 Buffer = bytes | bytearray
@@ -52,7 +51,7 @@ class ResultEncoder:
             parts.append(frame(definition, sequence))
         return b"".join(parts), sequence + 1 & 0xFF
 
-    def encode_rows(self, rows: Sequence[Sequence[Any]], sequence: int, *, binary: bool) -> tuple[bytes, int]:
+    def encode_rows(self, rows: Sequence[Sequence[Value]], sequence: int, *, binary: bool) -> tuple[bytes, int]:
         """Return the packets of `rows`, numbered from `sequence`, and the next sequence number."""
         return self._rows.encode_rows(rows, binary, sequence, self.codec == "utf-8", self._convert)
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any
 
 from aurora_mysql.session.mysql.protocol.transaction_tracking import TransactionTracker
 from aurora_mysql.session.mysql.protocol.wire import lenenc_bytes
 from aurora_mysql.sql.context.session import SessionContext
 from aurora_mysql.sql.context.variables.variable_definitions import VARIABLES
+from aurora_mysql.sql.result import Value
 
 _SYSTEM_VARIABLE, _SCHEMA, _STATE_CHANGE, _TRANSACTION_CHARACTERISTICS, _TRANSACTION_STATE = 0, 1, 2, 4, 5
 
@@ -73,10 +73,10 @@ class SessionTracker:
         """Return True if the client is told about changes of a system variable."""
         return not _split_names(self._get("session_track_system_variables") or "").isdisjoint((name, "*"))
 
-    def _get(self, name: str) -> Any:
+    def _get(self, name: str) -> Value:
         return self._ctx.variables.get(name, VARIABLES[name].default)
 
-    def _find_changed_variables(self) -> dict[str, Any]:
+    def _find_changed_variables(self) -> dict[str, Value]:
         ctx, old = self._ctx, self._variables
         changed = {} if ctx.autocommit == self._autocommit else {"autocommit": ctx.autocommit}
         new = ctx.variables
@@ -112,7 +112,7 @@ def _split_names(text: str) -> frozenset[str]:
     return frozenset(name.strip() for name in text.lower().split(","))
 
 
-def _format(value: Any) -> str:
+def _format(value: Value) -> str:
     if isinstance(value, bool):
         return "ON" if value else "OFF"
     if isinstance(value, float):

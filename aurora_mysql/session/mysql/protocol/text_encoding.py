@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from datetime import datetime, time, timedelta
 from decimal import Decimal
-from typing import Any
 
 
-def convert_value(codec: str, value: Any) -> Any:
+def convert_value(codec: str, value: object) -> object:
     """Return the bytes of a string. For another value, return the equivalent of exactly a type that tables store."""
     if isinstance(value, str):
         return encode_str(value, codec)
