@@ -125,7 +125,7 @@ class Client:
         if not self.is_mariadb:
             self.run("SET information_schema_stats_expiry = 0")
 
-    def _connect(self, **options: object) -> Any:
+    def _connect(self, **options: Any) -> Any:
         server = self.server
         options.update(host=server.host, port=server.port, user=server.user, password=server.password.encode())
         options.update(autocommit=True, use_unicode=False, conv={})

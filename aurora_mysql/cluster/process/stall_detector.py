@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
 
+from aurora_mysql.session.mysql.command_runner import CommandRunner
 from aurora_mysql.session.mysql.connection import Connection
 from aurora_mysql.util.redaction import StatementText, redact, statement_prefix
 
@@ -28,7 +29,7 @@ _LONG_STALL_S = 1.0
 _QUIET_S = 10.0
 _COM_QUERY = b"\x03"
 #: Stack frames of these methods hold the connection whose command the loop is running.
-_COMMAND_CODE = (Connection._run.__code__, Connection._handle_command.__code__)
+_COMMAND_CODE = (CommandRunner._run.__code__, Connection._handle_command.__code__)
 _PROJECT_PREFIXES = ("aurora_mysql.", "replicas.")
 _WAITING_FOR_CPU = "it was waiting for a CPU or for another thread to release the GIL"
 #: A thread whose innermost frame is in one of these modules is idle.
@@ -149,9 +150,9 @@ def _find_statement(innermost: FrameType | None) -> StatementText | None:
     """Return the start of the running statement, or None if no client command is running."""
     for frame in _walk_stack(innermost):
         if frame.f_code in _COMMAND_CODE:
-            connection = frame.f_locals["self"]
+            connection = frame.f_locals.get("connection") or frame.f_locals["self"]
             handler = connection.handler
-            text = None if handler is None else handler.ctx.info
+            text = None if handler is None else handler.client.ctx.info
             command = frame.f_locals.get("payload", b"")
             if text is None and command[:1] == _COM_QUERY:  # the fast path does not record the statement
                 text = command[1:].decode(errors="replace")

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Callable
 from concurrent.futures import Executor
 from functools import partial
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 import duckdb
 
@@ -32,7 +32,7 @@ class AbandonedQueries:
     def __init__(self, executor: Executor, limit: int = _MAX_ABANDONED) -> None:
         self._executor, self._limit = executor, limit
         #: The last operation queued on each cursor.
-        self._last: dict[duckdb.DuckDBPyConnection, asyncio.Future[object]] = {}
+        self._last: dict[duckdb.DuckDBPyConnection, asyncio.Future[Any]] = {}
 
     def __contains__(self, cursor: duckdb.DuckDBPyConnection) -> bool:
         return cursor in self._last
@@ -44,11 +44,11 @@ class AbandonedQueries:
     def has_capacity(self) -> bool:
         return len(self._last) < self._limit
 
-    def add(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[object]) -> None:
+    def add(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[_T]) -> None:
         self._last[cursor] = call
         call.add_done_callback(partial(self._on_done, cursor))
 
-    def _on_done(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[object]) -> None:
+    def _on_done(self, cursor: duckdb.DuckDBPyConnection, call: asyncio.Future[_T]) -> None:
         if not call.cancelled():
             call.exception()  # retrieved so that asyncio doesn't log it
         if self._last.get(cursor) is call:

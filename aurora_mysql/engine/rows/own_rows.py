@@ -55,7 +55,7 @@ class OwnRows:
     def delete(self, row: Row) -> None:
         self.native.write((self.keys.row_key(row), row, row, True))
 
-    def having(self, positions: Sequence[int], normalize: Callable[[Row], Key], values: Key) -> list[Row]:
+    def having(self, positions: Sequence[int], normalize: Callable[[Sequence[object]], Key], values: Key) -> list[Row]:
         """Return the rows whose values at `positions` are `values` after `normalize`."""
         return self._search(f"values {positions}", lambda row: normalize([row[at] for at in positions]), values)
 

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 
 from aurora_mysql.catalog.model import INTERNAL_DATABASE, Table
-from aurora_mysql.core.types import LockMode
+from aurora_mysql.core.types import WRITE_MODES, LockMode
 from aurora_mysql.engine.keys import Key
 from aurora_mysql.engine.locks.manager import Resource
 from aurora_mysql.engine.locks.report import count_held
@@ -19,7 +19,6 @@ from aurora_mysql.redo.record import KeyValues, Row
 
 #: The number of locks that are taken before other sessions get the event loop.
 _LOCKS_PER_SLICE = 1_000
-_WRITE_MODES = ("X", "U", "IX")
 
 
 def check_writer(tx: Transaction, table: Table, mode: LockMode) -> None:
@@ -29,7 +28,7 @@ def check_writer(tx: Transaction, table: Table, mode: LockMode) -> None:
         return
     if not engine.is_writer:
         raise mysql_error(1836)
-    if mode in _WRITE_MODES:
+    if mode in WRITE_MODES:
         if tx.read_only:
             raise mysql_error(1792)
         if tx.ctx.table_locks.get((table.database, table.name)) == "READ":
@@ -122,7 +121,7 @@ async def _lock_key(
 
 
 def _get_intention(mode: LockMode) -> LockMode:
-    return "IX" if mode in _WRITE_MODES else "IS"
+    return "IX" if mode in WRITE_MODES else "IS"
 
 
 async def lock_table(tx: Transaction, table: Table, mode: LockMode) -> None:
@@ -137,25 +136,25 @@ async def lock_whole_table(tx: Transaction, table: Table, mode: LockMode, *, now
     """Lock all rows and gaps of a table in `mode`. Raises 1205, 1213, 1317, or with `nowait` 3572."""
     check_writer(tx, table, mode)
     await tx.use_table(table)
-    await acquire_lock(tx, ("t", table.id), "X" if mode in _WRITE_MODES else "S", nowait=nowait)
+    await acquire_lock(tx, ("t", table.id), "X" if mode in WRITE_MODES else "S", nowait=nowait)
 
 
 def try_lock_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool:
     """Lock all rows of a table in `mode`, unless that needs a wait."""
     check_writer(tx, table, mode)
-    return tx.engine.locks.try_acquire(tx.owner, ("t", table.id), "X" if mode in _WRITE_MODES else "S")
+    return tx.engine.locks.try_acquire(tx.owner, ("t", table.id), "X" if mode in WRITE_MODES else "S")
 
 
 def has_whole_table(tx: Transaction, table: Table, mode: LockMode = "X") -> bool:
     """Return whether the transaction's lock on the table covers locks in `mode` on its rows."""
     held = tx.engine.locks.get_mode(tx.owner, ("t", table.id))
-    return held == "X" or (held == "S" and mode not in _WRITE_MODES)
+    return held == "X" or (held == "S" and mode not in WRITE_MODES)
 
 
 def has_write_locks(tx: Transaction, table: Table, keys: Sequence[KeyValues]) -> bool:
-    """Return whether the transaction has a U or X lock on the row of each key."""
+    """Return whether the transaction has a lock on the row of each key that lets it change the row."""
     get_mode, normalize = tx.engine.locks.get_mode, tx.engine.keys_of(table).values_key
-    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) in ("U", "X") for key in keys)
+    return all(get_mode(tx.owner, ("r", table.id, normalize(key))) in WRITE_MODES for key in keys)
 
 
 def count_locks(tx: Transaction) -> int:

@@ -6,13 +6,14 @@ import logging
 from collections.abc import Iterator, Sequence
 
 from aurora_mysql.core import _native
+from aurora_mysql.core.types import STORED_MODES
 from aurora_mysql.engine.client_session import NoSession
 from aurora_mysql.engine.keys import TableKeys
 from aurora_mysql.engine.state import EngineState
 from aurora_mysql.engine.time_slice import TimeSlice
 from aurora_mysql.engine.transaction.transaction import Transaction
 from aurora_mysql.engine.xa.branch import Xid
-from aurora_mysql.engine.xa.record import STORED_MODES, HeldLock, PreparedState
+from aurora_mysql.engine.xa.record import HeldLock, PreparedState
 from aurora_mysql.redo.record import Row, TableChange
 
 log = logging.getLogger(__name__)

@@ -30,8 +30,6 @@ _LOCKS_PER_STEP = 1000
 
 #: A resource of the lock manager, and the mode in which it is held.
 HeldLock = tuple[tuple[Any, ...], LockMode]
-#: The stored form of each mode. Every release knows these, and on a row IS and IX conflict as KS and U do.
-STORED_MODES: dict[str, LockMode] = {"IS": "IS", "KS": "IS", "IX": "IX", "U": "IX", "S": "S", "X": "X"}
 
 
 @dataclass(frozen=True, slots=True)

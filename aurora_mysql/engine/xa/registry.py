@@ -16,7 +16,7 @@ from contextlib import asynccontextmanager
 
 from aurora_mysql.catalog.model import Table
 from aurora_mysql.core import _native
-from aurora_mysql.core.types import LockMode
+from aurora_mysql.core.types import STORED_MODES, WRITE_MODES, LockMode
 from aurora_mysql.engine.client_session import ClientSession, NoSession
 from aurora_mysql.engine.locks.report import list_held
 from aurora_mysql.engine.rows.own_rows import reporting_spill_errors
@@ -36,7 +36,6 @@ from aurora_mysql.engine.xa.pieces import (
 )
 from aurora_mysql.engine.xa.prepared import PreparedTransaction
 from aurora_mysql.engine.xa.record import (
-    STORED_MODES,
     XA_TABLE_KEY,
     HeldLock,
     PreparedState,
@@ -115,7 +114,7 @@ class XaRegistry:
             found.update(key for key in (*loaded.deletes, *map(pick_key, loaded.upserts)) if key in keys)
 
         for prepared in list(self._prepared.values()):
-            if self._engine.locks.get_mode(prepared.transaction.owner, ("t", table.id)) not in ("IX", "X"):
+            if self._engine.locks.get_mode(prepared.transaction.owner, ("t", table.id)) not in WRITE_MODES:
                 continue
             # The pieces of a local transaction may vanish at any time, and its locks protect its rows.
             for change in await self._read_changes(prepared) if prepared.shares_locks else prepared.changes:

@@ -96,7 +96,7 @@ class _Converter:
     is_to_mysql: bool
     length_function: str
 
-    def convert(self, node: exp.Expression) -> _Term:
+    def convert(self, node: exp.Expr) -> _Term:
         match node:
             case exp.Paren():
                 return self.convert(node.this)
@@ -149,7 +149,7 @@ class _Converter:
         return _Term(sql if self.is_to_mysql else f"({sql})::{kind}", kind)
 
     def _convert_operands(
-        self, nodes: list[exp.Expression], allowed: tuple[str, ...] = (), *, is_equality: bool = False
+        self, nodes: list[exp.Expr], allowed: tuple[str, ...] = (), *, is_equality: bool = False
     ) -> tuple[list[str], str]:
         """Return the SQL of operands and their common kind, which must be among `allowed` if that is given."""
         terms = [self.convert(node) for node in nodes]
@@ -162,7 +162,7 @@ class _Converter:
             _require(kinds.isdisjoint(_STRINGS) or any(node.find(exp.Column) for node in nodes))
         return [term.sql for term in terms], min(kinds)
 
-    def _convert_condition(self, node: exp.Expression, *, is_negated: bool = False) -> str:
+    def _convert_condition(self, node: exp.Expr, *, is_negated: bool = False) -> str:
         negation = "NOT " if is_negated != bool(node.args.get("negate")) else ""
         left, right = node.this, node.expression
         match node:
@@ -189,12 +189,12 @@ class _Converter:
         is_equality = node.key in ("eq", "neq")
         return f" {_COMPARISONS[node.key]} ".join(self._convert_operands([left, right], is_equality=is_equality)[0])
 
-    def _convert_list(self, operand: exp.Expression, negation: str, elements: list[exp.Expression]) -> str:
+    def _convert_list(self, operand: exp.Expr, negation: str, elements: list[exp.Expr]) -> str:
         _require(elements)
         (first, *rest), _ = self._convert_operands([operand, *elements], is_equality=True)
         return f"{first} {negation}IN ({', '.join(rest)})"
 
-    def _convert_computation(self, node: exp.Expression) -> _Term:
+    def _convert_computation(self, node: exp.Expr) -> _Term:
         name, operands = node.key, list(node.iter_expressions())
         if isinstance(node, exp.Anonymous):
             _require(not self.is_to_mysql)
@@ -218,7 +218,7 @@ class _Converter:
         return _Term(f"concat({', '.join(texts)})" if self.is_to_mysql else f"({' || '.join(texts)})", "text")
 
 
-def _list_elements(node: exp.Expression) -> list[exp.Expression]:
+def _list_elements(node: exp.Expr) -> list[exp.Expr]:
     array = node.unnest()
     if isinstance(array, exp.Cast) and array.to.sql("postgres") == "TEXT[]":
         array = array.this.unnest()

@@ -9,8 +9,9 @@ from __future__ import annotations
 import hashlib
 import hmac
 import logging
-from collections.abc import Callable
-from typing import Any, NotRequired, TypedDict
+import time
+from collections.abc import Callable, Mapping
+from typing import NotRequired, TypedDict
 
 import msgpack
 
@@ -25,25 +26,44 @@ from aurora_mysql.session.mysql.protocol.constants import MAX_FRAME
 from aurora_mysql.sql.access.server_modes import check_online
 from aurora_mysql.sql.context.prepared_statement import StatementSource
 from aurora_mysql.sql.context.session import SessionContext
-from aurora_mysql.sql.result import CollatedText, add_collation, drop_collation
+from aurora_mysql.sql.result import CollatedText, Value, add_collation, drop_collation
 
 log = logging.getLogger(__name__)
 
 #: No handshake response starts with this prefix, because its capability flags would be zero.
 RESUME = b"\0\0\0\0resume-1 "
-#: SessionContext attributes copied by name, so they must not be renamed. The receiver ignores unknown ones.
-_FIELDS = (
-    *("login_user", "login_host", "database", "variables", "user_variables", "autocommit", "next_isolation"),
-    *("next_read_only", "last_insert_id", "row_count", "found_rows", "found_rows_flag", "tls"),
-    *("multi_statements", "local_infile", "program_name", "client_library", "connected_at_s", "status"),
-)
+
+
+class _Context(TypedDict, total=False):
+    """The attributes of a `SessionContext`. The receiver ignores unknown keys, and has defaults for missing ones."""
+
+    login_user: str
+    login_host: str
+    database: str
+    variables: Mapping[str, Value]
+    user_variables: dict[str, Value]
+    autocommit: bool
+    next_isolation: str | None
+    next_read_only: bool | None
+    last_insert_id: int
+    row_count: int
+    found_rows: int
+    found_rows_flag: bool
+    tls: bool
+    multi_statements: bool
+    local_infile: bool
+    program_name: str
+    client_library: str
+    connected_at_s: float
+    status: dict[str, Value]
+    #: The text of each statement of PREPARE.
+    prepared_sql: dict[str, str]
 
 
 class TransferredSession(TypedDict):
     """A session as it is sent. Tuples travel as arrays, and earlier releases omit the optional keys."""
 
-    #: The attributes in `_FIELDS`, and the text of each statement of PREPARE under "prepared_sql".
-    context: dict[str, Any]
+    context: _Context
     #: The collations of the user variables that have one.
     collations: NotRequired[dict[str, str]]
     id: int
@@ -69,12 +89,9 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
     ctx, statements = handler.client.ctx, handler.statements.export_state()
     if ctx.transaction is not None or ctx.temporary or ctx.table_locks or ctx.named_locks or statements is None:
         return None
+    sources: list[tuple[int | str, StatementSource]] = [*handler.statements.sources.items(), *ctx.prepared_sql.items()]
     document: TransferredSession = {
-        "context": {
-            **{name: getattr(ctx, name) for name in _FIELDS},
-            "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
-            "user_variables": {name: drop_collation(value) for name, value in ctx.user_variables.items()},
-        },
+        "context": _describe_context(ctx),
         "collations": {
             name: one.collation for name, one in ctx.user_variables.items() if isinstance(one, CollatedText)
         },
@@ -88,10 +105,7 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
             handler.client.password_expired,
         ),
         "statements": statements,
-        "origins": [
-            (key, source.database, source.sql_mode)
-            for key, source in (*handler.statements.sources.items(), *ctx.prepared_sql.items())
-        ],
+        "origins": [(key, source.database, source.sql_mode) for key, source in sources],
     }
     fields = {key: _replace_tuples(value) for key, value in document.items()}
     try:
@@ -100,6 +114,31 @@ def try_serialize_session(handler: CommandHandler) -> bytes | None:
         log.info("connection %d has a variable that cannot be transferred", ctx.connection_id)
         return None
     return data if len(data) < MAX_FRAME else None
+
+
+def _describe_context(ctx: SessionContext) -> _Context:
+    return {
+        "login_user": ctx.login_user,
+        "login_host": ctx.login_host,
+        "database": ctx.database,
+        "variables": ctx.variables,
+        "user_variables": {name: drop_collation(value) for name, value in ctx.user_variables.items()},
+        "autocommit": ctx.autocommit,
+        "next_isolation": ctx.next_isolation,
+        "next_read_only": ctx.next_read_only,
+        "last_insert_id": ctx.last_insert_id,
+        "row_count": ctx.row_count,
+        "found_rows": ctx.found_rows,
+        "found_rows_flag": ctx.found_rows_flag,
+        "tls": ctx.tls,
+        "multi_statements": ctx.multi_statements,
+        "local_infile": ctx.local_infile,
+        "program_name": ctx.program_name,
+        "client_library": ctx.client_library,
+        "connected_at_s": ctx.connected_at_s,
+        "status": ctx.status,
+        "prepared_sql": {name: source.sql for name, source in ctx.prepared_sql.items()},
+    }
 
 
 def _replace_tuples(value: object) -> object:
@@ -172,12 +211,33 @@ def _restore_context(connection: Channel, session: TransferredSession) -> Sessio
     # Keep the connection id, because the client uses it in KILL.
     if server.services.processes.is_free(session["id"]):
         connection.connection_id = session["id"]
-    fields = {name: value for name, value in session["context"].items() if name in _FIELDS}
-    if fields.get("tls"):
-        # Earlier releases don't send these values, and empty ones would tell the client that it has no TLS.
-        fields.setdefault("status", {"Ssl_version": "unknown", "Ssl_cipher": "unknown"})
+    fields = session["context"]
+    # Earlier releases don't send the status, and empty values would tell the client that it has no TLS.
+    unknown_tls: dict[str, Value] = {"Ssl_version": "unknown", "Ssl_cipher": "unknown"}
     active, mandatory = ([(role, host) for role, host in roles] for roles in session["roles"])
-    fields["dialled_port"] = connection.dialled_port
     return SessionContext(
-        connection.connection_id, user, roles=tuple(active), mandatory_roles=frozenset(mandatory), **fields
+        connection.connection_id,
+        user,
+        roles=tuple(active),
+        mandatory_roles=frozenset(mandatory),
+        dialled_port=connection.dialled_port,
+        login_user=fields.get("login_user", ""),
+        login_host=fields.get("login_host", ""),
+        database=fields.get("database", ""),
+        variables=fields.get("variables", {}),
+        user_variables=fields.get("user_variables", {}),
+        autocommit=fields.get("autocommit", True),
+        next_isolation=fields.get("next_isolation"),
+        next_read_only=fields.get("next_read_only"),
+        last_insert_id=fields.get("last_insert_id", 0),
+        row_count=fields.get("row_count", -1),
+        found_rows=fields.get("found_rows", 0),
+        found_rows_flag=fields.get("found_rows_flag", False),
+        tls=fields.get("tls", False),
+        multi_statements=fields.get("multi_statements", False),
+        local_infile=fields.get("local_infile", False),
+        program_name=fields.get("program_name", ""),
+        client_library=fields.get("client_library", ""),
+        connected_at_s=fields.get("connected_at_s", time.time()),
+        status=fields.get("status", unknown_tls if fields.get("tls") else {}),
     )

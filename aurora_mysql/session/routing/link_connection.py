@@ -278,7 +278,7 @@ class LinkConnection(Connection):
             self.loop.call_soon(self.data_received, b"")
             return
         if left.unread:
-            self.loop.call_soon(self.resume, self._repeat_command, self._running)
+            self.loop.call_soon(self.resume, self._repeat_command, self._running or b"")
         else:
             self.busy = left.commit is not None or left.failed is not None
 

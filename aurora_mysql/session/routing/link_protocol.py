@@ -108,7 +108,7 @@ class LinkHeader(TypedDict):
 class Opening(NamedTuple):
     """The whole state of a session. It `is_forwarded` if the front is a reader."""
 
-    state: Changes | None
+    state: Changes
     counters: Counters
     is_forwarded: bool
 

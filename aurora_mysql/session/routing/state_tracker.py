@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import operator
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from enum import Enum, auto
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypedDict, TypeVar
 
 import msgpack
 
@@ -26,16 +25,6 @@ _LAST_STATEMENT_ID: Final = "last_statement_id"
 #: The prefix of the keys of user variables.
 _VARIABLE: Final = "variable:"
 
-#: SessionContext attributes that are sent by name, so they must not be renamed.
-_IDENTITY_FIELDS = (
-    *("login_user", "login_host", "found_rows_flag", "local_infile", "tls", "program_name", "client_library"),
-    *("connected_at_s", "status"),
-)
-_SETTING_FIELDS = (
-    *("variables", "database", "autocommit", "next_isolation", "next_read_only", "multi_statements", "roles"),
-    "mandatory_roles",
-)
-_get_settings = operator.attrgetter(*_SETTING_FIELDS)
 #: The msgpack extension for an integer of more than 64 bits.
 _BIG_INTEGER = 64
 _T = TypeVar("_T")
@@ -49,6 +38,38 @@ class _Missing(Enum):
 _MISSING: Final = _Missing.MISSING
 
 
+class _Identity(TypedDict):
+    """The value of IDENTITY."""
+
+    id: int
+    account: tuple[str, str]
+    capabilities: int
+    collation_id: int
+    login_user: str
+    login_host: str
+    found_rows_flag: bool
+    local_infile: bool
+    tls: bool
+    program_name: str
+    client_library: str
+    connected_at_s: float
+    status: dict[str, Value]
+
+
+class _Settings(TypedDict):
+    """The value of `_SETTINGS`."""
+
+    variables: Mapping[str, Value]
+    database: str
+    autocommit: bool
+    next_isolation: str | None
+    next_read_only: bool | None
+    multi_statements: bool
+    roles: tuple[tuple[str, str], ...]
+    mandatory_roles: Collection[tuple[str, str]]
+    password_expired: bool
+
+
 class StateTracker:
     """Reports the changes of one session, and applies the changes that its copies on other instances have made.
 
@@ -58,7 +79,7 @@ class StateTracker:
     def __init__(self, handler: CommandHandler) -> None:
         self._handler = handler
         self._ctx: SessionContext | None = None
-        self._settings: tuple[object, ...] = ()
+        self._settings: _Settings | None = None
         self._warnings: list[Warning_] = []
         self._user_variables: dict[str, Value] = {}
         #: The user variables for which the shared state may have a collation.
@@ -85,7 +106,7 @@ class StateTracker:
         if is_new:
             self._ctx = ctx
             changes[IDENTITY] = _pack(_describe_identity(handler))
-        if (settings := (*_get_settings(ctx), handler.client.password_expired)) != self._settings:
+        if (settings := _describe_settings(handler.client)) != self._settings:
             self._settings = settings
             changes[_SETTINGS] = self.pack_settings(autocommit=ctx.autocommit)
             changes[LIMITS] = _pack([handler.client.wait_timeout_s(), handler.client.connection.max_packet_bytes])
@@ -111,12 +132,12 @@ class StateTracker:
 
     def pack_settings(self, *, autocommit: bool) -> bytes:
         """Serialize the settings that were last collected, with this value of autocommit."""
-        settings = dict(zip((*_SETTING_FIELDS, "password_expired"), self._settings, strict=True))
-        return _pack(settings | {"autocommit": autocommit})
+        assert self._settings is not None
+        return _pack({**self._settings, "autocommit": autocommit})
 
     def skip_native_changes(self) -> None:
         """Accept the settings as they are, because the core has reported its changes."""
-        self._settings = (*_get_settings(self._handler.client.ctx), self._handler.client.password_expired)
+        self._settings = _describe_settings(self._handler.client)
 
     def _collect_statements(self, payload: bytes, changes: Changes, *, is_new: bool) -> None:
         statements, code = self._handler.statements, payload[:1]
@@ -177,15 +198,19 @@ class StateTracker:
         if handler.client.tracker is not None:
             handler.client.tracker.changes()  # the instance that made the changes has reported them to the client
 
-    def _apply_settings(self, settings: dict[str, Any]) -> None:
+    def _apply_settings(self, settings: _Settings) -> None:
         handler = self._handler
         ctx = handler.client.ctx
-        ctx.replace_variables(settings.pop("variables"))
-        ctx.mandatory_roles = frozenset(settings.pop("mandatory_roles"))
+        ctx.replace_variables(settings["variables"])
+        ctx.mandatory_roles = frozenset(settings["mandatory_roles"])
         handler.client.password_expired = settings["password_expired"]
-        for name in settings.keys() & _SETTING_FIELDS:
-            setattr(ctx, name, settings[name])
-        self._settings = (*_get_settings(ctx), handler.client.password_expired)
+        ctx.database = settings.get("database", ctx.database)
+        ctx.autocommit = settings.get("autocommit", ctx.autocommit)
+        ctx.next_isolation = settings.get("next_isolation", ctx.next_isolation)
+        ctx.next_read_only = settings.get("next_read_only", ctx.next_read_only)
+        ctx.multi_statements = settings.get("multi_statements", ctx.multi_statements)
+        ctx.roles = settings.get("roles", ctx.roles)
+        self._settings = _describe_settings(handler.client)
         handler.shared.forget()
 
     def _make_source(self, sql: str, origin: bytes | None) -> StatementSource:
@@ -243,7 +268,8 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
     Raises:
         MySQLError: 1045 if the account is gone, 1040 at max_connections, 1053 if the id is still in use here.
     """
-    server, fields = connection.server, _unpack(identity)
+    server = connection.server
+    fields: _Identity = _unpack(identity)
     user = server.services.engine.catalog.users.get(fields["account"])
     if user is None:
         raise mysql_error(1045, *fields["account"], "NO")
@@ -253,18 +279,53 @@ def create_copy(connection: Channel, identity: bytes, *, keeps_id: bool) -> Comm
         if server.services.processes.get(fields["id"]) is not None:
             raise mysql_error(1053)
         connection.connection_id = fields["id"]
-    ctx = SessionContext(connection.connection_id, user, **{name: fields[name] for name in _IDENTITY_FIELDS})
+    ctx = SessionContext(
+        connection.connection_id,
+        user,
+        login_user=fields["login_user"],
+        login_host=fields["login_host"],
+        found_rows_flag=fields["found_rows_flag"],
+        local_infile=fields["local_infile"],
+        tls=fields["tls"],
+        program_name=fields["program_name"],
+        client_library=fields["client_library"],
+        connected_at_s=fields["connected_at_s"],
+        status=fields["status"],
+    )
     return CommandHandler(Client(connection, ctx, fields["capabilities"], fields["collation_id"]))
 
 
-def _describe_identity(handler: CommandHandler) -> dict[str, object]:
+def _describe_identity(handler: CommandHandler) -> _Identity:
     ctx = handler.client.ctx
     return {
         "id": ctx.connection_id,
         "account": (ctx.user.user, ctx.user.host),
         "capabilities": handler.client.capabilities,
         "collation_id": handler.client.collation_id,
-        **{name: getattr(ctx, name) for name in _IDENTITY_FIELDS},
+        "login_user": ctx.login_user,
+        "login_host": ctx.login_host,
+        "found_rows_flag": ctx.found_rows_flag,
+        "local_infile": ctx.local_infile,
+        "tls": ctx.tls,
+        "program_name": ctx.program_name,
+        "client_library": ctx.client_library,
+        "connected_at_s": ctx.connected_at_s,
+        "status": ctx.status,
+    }
+
+
+def _describe_settings(client: Client) -> _Settings:
+    ctx = client.ctx
+    return {
+        "variables": ctx.variables,
+        "database": ctx.database,
+        "autocommit": ctx.autocommit,
+        "next_isolation": ctx.next_isolation,
+        "next_read_only": ctx.next_read_only,
+        "multi_statements": ctx.multi_statements,
+        "roles": ctx.roles,
+        "mandatory_roles": ctx.mandatory_roles,
+        "password_expired": client.password_expired,
     }
 
 

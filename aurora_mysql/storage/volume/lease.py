@@ -148,7 +148,7 @@ class WriterLease:
     ) -> None:
         if highest_epoch > self._volume.epoch:
             self.end()
-            self._volume.quorum.on_fenced(f"a copy is fenced at epoch {highest_epoch}")
+            self._volume.on_fenced(f"a copy is fenced at epoch {highest_epoch}")
         with self._lock:
             if self._ended:
                 return

@@ -204,6 +204,9 @@ class Volume:
     def appended_bytes(self) -> int:
         return self.commits.appended_bytes
 
+    def on_fenced(self, reason: str) -> None:
+        self.quorum.on_fenced(reason)
+
     def verify_epoch(self) -> None:
         self.quorum.verify_epoch()
 

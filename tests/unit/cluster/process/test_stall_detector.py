@@ -5,15 +5,18 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
+import sys
 import threading
 import time
 import traceback
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
-from aurora_mysql.cluster.process.stall_detector import STALL_S, TICK_S, StallDetector
+from aurora_mysql.cluster.process.stall_detector import STALL_S, TICK_S, StallDetector, _find_statement
+from aurora_mysql.session.mysql.command_runner import CommandRunner
 from aurora_mysql.session.mysql.connection import Connection
 
 
@@ -28,7 +31,8 @@ def run_command(info: str | None, payload: bytes, dispatch: Any) -> None:
     connection = Connection.__new__(Connection)
     connection.busy, connection.forwarder = True, None
     connection.server = SimpleNamespace(awake_until_s=float("inf"), is_transferring=False)
-    connection.handler = SimpleNamespace(dispatch=dispatch, ctx=SimpleNamespace(info=info, variables={}))
+    client = SimpleNamespace(ctx=SimpleNamespace(info=info, variables={}))
+    connection.handler = SimpleNamespace(dispatch=dispatch, client=client)
     connection.handler.native = SimpleNamespace(try_command=lambda _: False)
     connection._handle_command(payload)
 
@@ -149,3 +153,15 @@ def test_frames_are_read_with_garbage_collection_disabled() -> None:
         gc.callbacks.remove(note)
     assert seen[0].startswith("SELECT 1 (in ") and gc.isenabled()
     assert looked and "_describe_activity" not in looked
+
+
+def test_statement_of_a_running_task_is_found() -> None:
+    found: list[str | None] = []
+
+    async def work() -> None:
+        found.append(_find_statement(sys._getframe()))
+
+    client = SimpleNamespace(ctx=SimpleNamespace(info="SELECT 2"))
+    connection = Mock(handler=SimpleNamespace(client=client))
+    CommandRunner(connection).start_eagerly(work())
+    assert found == ["SELECT 2"] and not connection.busy
